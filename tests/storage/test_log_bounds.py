@@ -3,6 +3,8 @@
 import pytest
 from logs import open_log
 
+from matchengine.storage.files import OsFileSystem
+
 SEGMENT_BYTES = 4096
 
 
@@ -67,3 +69,20 @@ def test_a_huge_batch_becomes_several_frames(log, make_entries, monkeypatch):
 
 def test_files_are_for_their_owner_alone(log, tmp_path):
     assert {path.stat().st_mode & 0o777 for path in tmp_path.iterdir()} == {0o600}
+
+
+@pytest.mark.parametrize(("size", "has_zeros"), [(100, True), (48_000, False)])
+def test_zeros_are_written_ahead_of_small_frames_only(tmp_path, make_entries, size, has_zeros):
+    written = []
+
+    class Watched(OsFileSystem):
+        def pwrite(self, handle, data, offset):
+            written.append(data)
+            return super().pwrite(handle, data, offset)
+
+    log = open_log(tmp_path / "log", segment_bytes=2**20, fs=Watched())
+    written.clear()
+    log.append(make_entries(1, 1, size=size))
+    log.sync()
+    log.close()
+    assert any(not any(data) for data in written) == has_zeros

@@ -174,8 +174,9 @@ def decode_entries(body: bytes, first: Index, count: int) -> Iterator[Entry]:
 
 def is_blank(data: memoryview, offset: int) -> bool:
     """Whether all bytes from ``offset`` on are zero."""
+    # A memoryview is compared item by item, which is many times slower.
     rest = data[offset:]
-    return rest == bytes(len(rest))
+    return bytes(len(rest)).startswith(rest)
 
 
 def diagnose(data: memoryview, offset: int, salt: int) -> Damage:

@@ -18,6 +18,8 @@ SUFFIX = ".log"
 LARGEST_SEGMENT_BYTES = 256 * 1024 * 1024
 #: Zeros written ahead of the frames: a sync over them takes a third less time than into reserved space.
 _BLANK_BYTES = 256 * 1024
+#: Larger frames use the zeros up after a few syncs, so nearly every byte would be written twice.
+_SMALL_FRAME_BYTES = _BLANK_BYTES // 8
 _COPY_BYTES = 1024 * 1024
 REMEDY = f"do not delete it by hand: {REJOIN}, or restore the file from a copy"
 
@@ -99,7 +101,7 @@ class Segment:
     def write(self, handle: int, entries: Sequence[Entry], frame: bytes) -> None:
         """Write the encoded frame after the last one.  The caller has checked that it fits, and syncs."""
         end = self.end + len(frame)
-        if end > self._blanked:
+        if end > self._blanked and len(frame) <= _SMALL_FRAME_BYTES:
             self._blanked = min(end + _BLANK_BYTES, self.capacity)
             write_all(self._fs, handle, bytes(self._blanked - end), end)
         write_all(self._fs, handle, frame, self.end)
