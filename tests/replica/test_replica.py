@@ -469,6 +469,20 @@ def test_the_policy_counts_bytes_as_well_as_entries():
     assert leader.disk.snapshots.newest() is not None
 
 
+def test_snapshots_of_a_larger_state_are_further_apart_up_to_a_bound():
+    """Each entry adds its 1,000 bytes to the state."""
+    world = World(size=1, policy=SnapshotPolicy(bytes=5000))
+    leader, sizes = world.leader(), set()
+    for _ in range(80):
+        world.settle(world.apply(leader, b"x" * 1000))
+        world.run(10)
+        if newest := leader.disk.snapshots.newest():
+            sizes.add(newest.size // 1000)
+    first, second, *_, before_last, last = sorted(sizes)
+    assert second - first == 2 * first + 1
+    assert last - before_last == 20
+
+
 def test_the_next_snapshot_is_taken_as_soon_as_the_last_is_written_if_it_is_due_by_then():
     """No entry need follow for that."""
     world = World(size=1, policy=SnapshotPolicy(entries=10))

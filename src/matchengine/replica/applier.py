@@ -105,6 +105,7 @@ class Applier:
         self._configuration_index: Index = 0
         self._entries_since_snapshot = 0
         self._bytes_since_snapshot = 0
+        self._due_bytes = policy.bytes
         self._head_start = policy.head_start
         if snapshot is not None:
             self._start_restore(snapshot)
@@ -307,8 +308,8 @@ class Applier:
         self._begin_snapshot()
 
     def _snapshot_if_due(self) -> None:
-        policy, part = self._policy, 1 - self._head_start
-        due = self._entries_since_snapshot >= policy.entries * part or self._bytes_since_snapshot >= policy.bytes * part
+        entries, part = self._policy.entries, 1 - self._head_start
+        due = self._entries_since_snapshot >= entries * part or self._bytes_since_snapshot >= self._due_bytes * part
         if self._asked or (due and self._on_due is None):
             self._begin_snapshot()
         elif due and self._on_due is not None and not self._due_told:
@@ -340,6 +341,7 @@ class Applier:
         def persisted(written: SnapshotMeta | Failure) -> None:
             self._persisting = False
             if not isinstance(written, Failure):
+                self._due_bytes = self._policy.bytes_after(written.size)
                 self._on_snapshot(written)
             elif not isinstance(written.error, RefusedError):  # a refusal by the snapshot store is not an error
                 self._on_error(written.error)
@@ -388,6 +390,7 @@ class Applier:
         self._configuration = meta.configuration
         self._configuration_index = meta.configuration_index
         self._start_counting()
+        self._due_bytes = self._policy.bytes_after(meta.size)
         self._head_start = self._policy.head_start
 
     def _answer_asked(self, meta: SnapshotMeta) -> None:
