@@ -10,6 +10,7 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.exchange.layout import MAX_COMMANDS
+from matchengine.kernel_build import describe
 from matchengine.replay.flash import HEADER, MAGIC, RECORD, VERSION
 
 KEYS = [
@@ -30,6 +31,7 @@ KEYS = [
     "leader_engines",
     "fsync",
     "fsync_us",
+    "kernel",
 ]
 
 
@@ -48,6 +50,7 @@ def test_the_last_line_is_one_object(path, capsys):
     assert (result["format"], result["nodes"], result["batch"], result["messages"]) == ("flash", 0, 2, 3)
     assert (result["failover_ms"], result["in_flight_at_kill"]) == ([], [])
     assert (result["fsync"], result["fsync_us"]) == (False, None)
+    assert describe().startswith(result["kernel"])
     assert len(result["state_hashes"]) == 1
     assert all(len(digest) == 64 and digest == digest.lower() for digest in result["state_hashes"])
     assert result["seconds"] > 0

@@ -14,6 +14,7 @@ from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_COMMANDS
+from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replay.flash import judge_flash, load_flash
 from matchengine.replay.lobster import load_lobster, lobster_trades, trade_differences, write_trades
 from matchengine.replay.plan import ReplayPlan, make_plan
@@ -107,6 +108,7 @@ class ReplayResult(msgspec.Struct, frozen=True):
     leader_engines: list[str]
     fsync: bool
     fsync_us: float | None
+    kernel: Literal["compiled", "plain"]
 
     def problems(self, expect_sha256: str | None) -> list[str]:
         """A description of each difference."""
@@ -204,4 +206,5 @@ def _result(
         leader_engines=outcome.leader_engines,
         fsync=options.nodes > 0,
         fsync_us=outcome.fsync_us,
+        kernel="compiled" if IS_COMPILED else "plain",
     )
