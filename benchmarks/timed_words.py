@@ -22,8 +22,8 @@ def main(raft_id: str, address: str, folder: str, profile: str, *more: str) -> N
     assert spec.loader is not None
     words = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(words)
-    timing = PROFILES[profile]
-    config = NodeConfig(raft_id, address, Path(folder) / raft_id, bootstrap="bootstrap" in more, timing=timing)
+    more_settings = {"timing": PROFILES[profile], "client_calls": 0}
+    config = NodeConfig(raft_id, address, Path(folder) / raft_id, bootstrap="bootstrap" in more, **more_settings)
     run(run_node(RaftNode(config, words.WordTracker(), [serve(words.Example().add_to)])))
 
 
