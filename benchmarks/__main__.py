@@ -42,6 +42,7 @@ from benchmarks import (
     soak,
     sweep,
     unary,
+    versions,
     web_followers,
 )
 from matchengine.cli.loop import run
@@ -51,6 +52,7 @@ PARTS: dict[str, Callable[[argparse.Namespace], None]] = {
     "holds": lambda _: holds.main(),
     "growth": lambda _: asyncio.run(growth.main()),
     "replays": lambda options: replays.main(options.data),
+    "versions": lambda options: versions.main(options.data, options.older, options.rounds),
     "tls": lambda options: run(encryption.main(options.data)),
     "unary": lambda options: asyncio.run(unary.main(options.orders)),
     "connections": lambda options: run(connections.main(options.seconds)),
@@ -97,8 +99,8 @@ def main() -> int:
         "--resting", type=int, default=1_000_000, help="resting orders of the sweep and full_books parts"
     )
     parser.add_argument("--kills", type=int, default=20, help="kills of the failover and side_by_side parts")
-    parser.add_argument("--rounds", type=int, default=3, help="rounds of the side_by_side and small parts")
-    parser.add_argument("--older", type=Path, help="checkout of another version, whose client the small part adds")
+    parser.add_argument("--rounds", type=int, default=3, help="rounds of the side_by_side, small and versions parts")
+    parser.add_argument("--older", type=Path, help="checkout of another version, for the versions and small parts")
     parser.add_argument("--passes", type=int, default=10, help="passes of the memory part")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each run that has no other bound")
     parser.add_argument("--picture", type=Path, help="SVG file for the latency part")
