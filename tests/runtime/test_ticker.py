@@ -131,6 +131,15 @@ def test_a_stall_is_told_in_the_log_and_the_next_one_only_after_a_while(loop, ca
     assert caplog.messages == [f"the event loop stood still for {ms} ms" for ms in (300, 1990)]
 
 
+def test_slow_ticks_end_at_once_and_are_not_made_up_for(loop):
+    ticker, ticks = ticking(loop, Pauses())
+    ticker.slow_down(10)
+    loop.run_until(0.25)
+    ticker.slow_down(1)
+    loop.run_until(0.275)
+    assert ticks == [0.1, 0.2, 0.26, 0.27]
+
+
 def test_a_stopped_ticker_is_silent(loop):
     ticker, ticks = ticking(loop, Pauses())
     ticker.stop()

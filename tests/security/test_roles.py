@@ -38,7 +38,7 @@ TRADER = {
     "matchengine.v1.OrderEntry": {"Submit", "Stream"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
-NODE_ONLY = ("/RaftTransport/", "/matchengine.v1.Peer/")
+NODE_ONLY = ("/RaftTransport/", "/matchengine.v1.Peer/", "/matchengine.v1.Quiescence/")
 
 
 class Hollow:

@@ -158,3 +158,13 @@ class MemberLevels(_message.Message):
     address: str
     newest: FeatureLevels
     def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., newest: _Optional[_Union[FeatureLevels, _Mapping]] = ...) -> None: ...
+
+class HoldRequest(_message.Message):
+    __slots__ = ("term",)
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    term: int
+    def __init__(self, term: _Optional[int] = ...) -> None: ...
+
+class HoldResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -101,6 +101,82 @@ class Peer:
             _registered_method=True)
 
 
+class QuiescenceStub:
+    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """
+
+    def __init__(self, channel):
+        """Constructor.
+
+        Args:
+            channel: A grpc.Channel.
+        """
+        self.Hold = channel.unary_stream(
+                '/matchengine.v1.Quiescence/Hold',
+                request_serializer=matchengine_dot_v1_dot_cluster__pb2.HoldRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_cluster__pb2.HoldResponse.FromString,
+                _registered_method=True)
+
+
+class QuiescenceServicer:
+    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """
+
+    def Hold(self, request, context):
+        """Called by the leader. A follower that agrees sends one response, and has slow ticks until either side ends the call.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+
+def add_QuiescenceServicer_to_server(servicer, server):
+    rpc_method_handlers = {
+            'Hold': grpc.unary_stream_rpc_method_handler(
+                    servicer.Hold,
+                    request_deserializer=matchengine_dot_v1_dot_cluster__pb2.HoldRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_cluster__pb2.HoldResponse.SerializeToString,
+            ),
+    }
+    generic_handler = grpc.method_handlers_generic_handler(
+            'matchengine.v1.Quiescence', rpc_method_handlers)
+    server.add_generic_rpc_handlers((generic_handler,))
+    server.add_registered_method_handlers('matchengine.v1.Quiescence', rpc_method_handlers)
+
+
+ # This class is part of an EXPERIMENTAL API.
+class Quiescence:
+    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """
+
+    @staticmethod
+    def Hold(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/matchengine.v1.Quiescence/Hold',
+            matchengine_dot_v1_dot_cluster__pb2.HoldRequest.SerializeToString,
+            matchengine_dot_v1_dot_cluster__pb2.HoldResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+
 class ClusterStub:
     """Missing associated documentation comment in .proto file."""
 

@@ -18,6 +18,7 @@ from matchengine.engines.native.disk_thread import DiskThread
 from matchengine.engines.native.founding import find_running, founding_state
 from matchengine.engines.native.leader_contact import LeaderContact
 from matchengine.engines.native.peers_recovery import recover_if_asked
+from matchengine.engines.native.quiescence import Quiescence
 from matchengine.engines.native.rest import Rest
 from matchengine.engines.native.ticker import Ticker
 from matchengine.engines.outlasting import outlast, outlast_opening
@@ -36,6 +37,7 @@ from matchengine.state_machine import StateMachine
 from matchengine.storage.storage import open_storage
 from matchengine.transport.network import GrpcNetwork
 from matchengine.transport.server import RaftTransportService, add_transport
+from matchengine.v1.cluster_pb2_grpc import add_QuiescenceServicer_to_server
 
 logger = logging.getLogger(__name__)
 
@@ -148,7 +150,9 @@ class NativeEngine:
             on_stop=self._stopped,
             on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
         )
-        self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, Rest(self.replica.core))
+        rest = Rest(self.replica.core)
+        self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, rest)
+        self._quiescence = Quiescence(self.replica, rest, self._ticker, self._network)
         self._storage.watch(self._storage_failed)
 
     @property
@@ -157,15 +161,17 @@ class NativeEngine:
         return self._config.listen_address
 
     def add_to(self, server: grpc.aio.Server) -> None:
-        """Add the Raft transport."""
+        """Add the services that peers call."""
         config, snapshots = self._config, self._storage.snapshots
         identify = None if self._tls is None else calling_node
         service = RaftTransportService(config.id, config.address, self._receive, snapshots.create, self._loop, identify)
         add_transport(service, server)
+        add_QuiescenceServicer_to_server(self._quiescence, server)
 
     def stop(self, error: Exception) -> None:
         """Stop the clock and the replica."""
         self._ticker.stop()
+        self._quiescence.stop()
         self.replica.stop(error)
 
     async def close(self) -> None:
@@ -205,6 +211,7 @@ class NativeEngine:
             self._ticker.catch_up()
             has_more = self.replica.pump()
             self._ticker.adjust()
+            self._quiescence.look()
         except Exception as error:  # noqa: BLE001 - the work may be done in part, so the node has to stop
             self.replica.stop(error)
             return

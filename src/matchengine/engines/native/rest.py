@@ -25,7 +25,7 @@ class Rest:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._calm = _CALM_MS // core.config.timing.tick_ms
+        self._tick_ms = core.config.timing.tick_ms
         self._late = core.ticks.heartbeat_timeout // _LATE + 1
         self._state: tuple[Role, Term, Index] | None = None
         #: The tick of the last disturbance, and that of the last heartbeats that this node sent.
@@ -35,6 +35,10 @@ class Rest:
     def disturb(self) -> None:
         """Something happened that asks for single ticks for a while."""
         self._since = self._core.now
+
+    def has_lasted(self, ms: int) -> bool:
+        """Whether the last disturbance was at least so long ago, counted in ticks."""
+        return (self._core.now - self._since) * self._tick_ms >= ms
 
     def ticks(self) -> int:
         """After how many ticks the core has to be called again, at least 1; to be asked after its ticks and events."""
@@ -53,4 +57,4 @@ class Rest:
             left = core.contact + self._late - core.now
             if left <= 0:
                 self.disturb()
-        return max(left, 1) if core.now - self._since >= self._calm else 1
+        return max(left, 1) if self.has_lasted(_CALM_MS) else 1

@@ -37,7 +37,7 @@ class Ticker:
         self, loop: asyncio.AbstractEventLoop, interval_s: float, tick: Callable[[], None], pauses: Pauses
     ) -> None:
         self._loop = loop
-        self._interval = interval_s
+        self._interval = self._normal_interval = interval_s
         self._tick = tick
         self._pauses = pauses
         self._told_at = -_TELL_EVERY_S
@@ -67,6 +67,14 @@ class Ticker:
         if ticks != self._together:
             self._handle.cancel()
             self._wait_for(ticks)
+
+    def slow_down(self, factor: int) -> None:
+        """Make the ticks from now on ``factor`` times as long as ``interval_s``."""
+        self.catch_up()
+        self._handle.cancel()
+        self._interval = factor * self._normal_interval
+        self._last = self._loop.time()
+        self._wait_for(self._pauses.ticks())
 
     def _wait_for(self, ticks: int) -> None:
         if self._has_stopped:
