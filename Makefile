@@ -23,6 +23,8 @@ WEB ?= 127.0.0.1:8080
 
 VENV := .venv
 BIN := $(VENV)/bin
+# What the program needs is installed; and the tools for its development as well.
+RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
 KERNEL := src/matchengine/exchange/kernel
 COMPILED := $(VENV)/.compiled
@@ -44,16 +46,19 @@ venv: $(COMPILED) ## Build .venv with the versions in constraints.txt
 
 # Upgrade pip first: Debian's version knows neither dependency groups nor build constraints.
 # uvloop is optional: some platforms have no build of it, and everything works without it, but slower.
-$(STAMP): pyproject.toml constraints.txt
+$(RUNNABLE): pyproject.toml constraints.txt
 	@test -n "$(PYTHON)" && $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 		|| { echo "make: Python 3.11 or newer is required; set PYTHON=..." >&2; exit 1; }
 	@echo "make: installing packages into $(VENV) ..."
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip
-	$(BIN)/python -m pip install $(PIP_FLAGS) --group dev
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip setuptools
 	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt \
-		--no-build-isolation -e .
+		--no-build-isolation -e ".[web]"
 	$(BIN)/python -m pip install $(PIP_FLAGS) uvloop || echo "make: continuing without uvloop"
+	@touch $@
+
+$(STAMP): $(RUNNABLE)
+	$(BIN)/python -m pip install $(PIP_FLAGS) --group dev
 	@touch $@
 
 # Without compiled modules, for example because there was no compiler, asking for them means to try again.
@@ -72,7 +77,8 @@ $(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py)
 	fi
 	@touch $@
 
-demo: $(COMPILED) ## Run three nodes under a stream of orders, and kill the leader half-way
+# The demonstration sends so few orders that it need not wait for the compiler.  A compiled kernel has to be current.
+demo: $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE)) ## Run three nodes under a stream of orders, and kill the leader half-way
 	$(BIN)/matchengine demo
 
 demo-web: $(COMPILED) ## Open a market with simulated traders and a page, until Ctrl-C; WEB=127.0.0.1:8080
