@@ -11,8 +11,8 @@ PREFIX ?= $(HOME)/.local
 TESTS ?=
 PARTS ?=
 PYTHONS ?=
-# Many tests wait for elections and starting processes, so five workers use two cores fully.
-WORKERS ?= 5
+# Many tests wait for elections and starting processes, so six workers use two cores fully.
+WORKERS ?= 6
 FUZZ_SECONDS ?= 60
 SIM_SECONDS ?= 60
 ROUNDS ?= 10

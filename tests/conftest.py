@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -62,6 +63,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     The last fifth of the others comes at the end, where a long test would leave the other workers idle.
     """
     waiting = [item for item in items if item.get_closest_marker("integration")]
+    # In a fixed order that mixes the files: those of one file often wait, or compute, all at the same time.
+    waiting.sort(key=lambda item: zlib.crc32(item.nodeid.encode()))
     others = [item for item in items if not item.get_closest_marker("integration")]
     step = len(others) * 4 // 5 // max(1, len(waiting))
     items.clear()
