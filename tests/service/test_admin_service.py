@@ -15,7 +15,7 @@ from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedE
 from matchengine.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.raft.types import Role
 from matchengine.service.admin import LINGER_S
-from matchengine.service.operations import TOKEN_LIFETIME_S, Operations
+from matchengine.service.admin_tokens import TOKEN_LIFETIME_S, Operations
 from matchengine.v1 import cluster_pb2
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2 as pb

@@ -8,8 +8,8 @@ from matchengine.cli.exits import Exit, complain, name_missing
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
 from matchengine.cluster.local import ClusterEngine
+from matchengine.demo.demonstration import run_demo
 from matchengine.demo.screen import screen
-from matchengine.demo.show import run_demo
 
 _BEGIN = "starting three nodes ..."
 

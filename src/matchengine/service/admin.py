@@ -17,9 +17,9 @@ from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.errors import NothingNewError, NotLeaderError, RefusedError
 from matchengine.raft.proposals import ChangeKind, ChangeMembership, RefusalReason
 from matchengine.raft.types import Role, Server
+from matchengine.service.admin_tokens import Operations, OperationWork
 from matchengine.service.checks import require_at_most
 from matchengine.service.errors import unary
-from matchengine.service.operations import Operations, OperationWork
 from matchengine.service.stats import stats_of
 from matchengine.sessions import SessionMachine
 from matchengine.wire import raft_admin_pb2 as pb

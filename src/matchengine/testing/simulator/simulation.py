@@ -28,7 +28,7 @@ from matchengine.testing.simulator.schedule import Schedule
 from matchengine.testing.simulator.session_rules import idle_longer_than
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import SECOND
-from matchengine.testing.simulator.trace import WORLD
+from matchengine.testing.simulator.trace_columns import WORLD
 from matchengine.testing.simulator.watchdog import Watchdog
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
 from matchengine.testing.simulator.world import World
