@@ -33,7 +33,7 @@ class Node(Generic[M_co]):
     Commands come from clients only (:meth:`client`, :class:`matchengine.Client`), each in a session, so that each takes
     effect exactly once; the machine sees nothing of the sessions.  ``services`` are gRPC services of your own, to be
     served beside the node's.  They get the :class:`matchengine.RaftNode` underneath, whose ``machine`` is the session
-    table around yours.
+    table around yours.  They send commands through a client as well.
 
     All methods belong to the event loop in which the node was started.  Membership changes, the transfer of leadership
     and :meth:`upgrade` raise NotLeaderError, which names the leader, on a node that does not lead.

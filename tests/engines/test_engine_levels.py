@@ -44,9 +44,9 @@ def program(newest_level=NEW.machine):
 
 async def level_told(node):
     """The level that a command of a new session is executed at."""
-    opened = await node.propose(open_envelope("", next(_session_ids)))
+    opened = await node.propose_envelope(open_envelope("", next(_session_ids)))
     session = decode_answer(opened.result).value
-    answer = await node.propose(command_envelope(session, 1, 0, b""))
+    answer = await node.propose_envelope(command_envelope(session, 1, 0, b""))
     return int(decode_answer(answer.result).payload)
 
 
@@ -66,7 +66,7 @@ def test_a_founder_begins_at_its_newest_level_before_any_command(play, engine, w
         """A client that opens a session again and again until it has one."""
         while True:
             with contextlib.suppress(NotLeaderError):
-                return await node.propose(open_envelope("", next(_session_ids)))
+                return await node.propose_envelope(open_envelope("", next(_session_ids)))
             await asyncio.sleep(0)
 
     async def scenario(nodes):
@@ -74,13 +74,15 @@ def test_a_founder_begins_at_its_newest_level_before_any_command(play, engine, w
         nodes.running.append(node)
         found = asyncio.get_running_loop().create_future()
         node.on_leadership(
-            lambda leading: found.set_result(node.propose(open_envelope("", next(_session_ids)))) if leading else None
+            lambda leading: (
+                found.set_result(node.propose_envelope(open_envelope("", next(_session_ids)))) if leading else None
+            )
         )
         await node.start()
         session = await (opened(node) if when == "as early as possible" else await found)
         assert node.machine.first == EnvelopeKind.RAISE_LEVELS
         assert node.feature_levels.active == NEW
-        first = await node.propose(command_envelope(decode_answer(session.result).value, 1, 0, b""))
+        first = await node.propose_envelope(command_envelope(decode_answer(session.result).value, 1, 0, b""))
         assert decode_answer(first.result).payload == b"3"
 
     play(scenario, engine)

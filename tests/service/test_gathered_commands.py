@@ -16,7 +16,7 @@ from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
 
 async def first_commands(node, channel, level, count):
     """The first commands of new sessions, all different, for a node that holds its proposals from now on."""
-    node.propose(raise_levels_envelope(Levels(level, 0)))
+    node.propose_envelope(raise_levels_envelope(Levels(level, 0)))
     sessions = [(await SessionsStub(channel).Open(pb.OpenSessionRequest())).session_id for _ in range(count)]
     node.engine.proposed.clear()
     node.engine.hold = True
@@ -70,12 +70,12 @@ async def test_the_failure_of_an_entry_ends_the_call_of_each_of_its_commands(nod
 
 @pytest.mark.parametrize("other", ["entry", "barrier"])
 async def test_nothing_that_is_proposed_later_overtakes_commands(node, other):
-    node.propose(raise_levels_envelope(Levels(2, 0)))
+    node.propose_envelope(raise_levels_envelope(Levels(2, 0)))
     node.engine.hold = True
     commands = [node.propose_command(SessionCommand(7, sequence, 0, b"1")) for sequence in range(1, 5)]
     before = len(node.engine.proposed)
     if other == "entry":
-        node.propose(close_envelope(7))
+        node.propose_envelope(close_envelope(7))
     else:
         await node.barrier()
     assert [data[1] for data in node.engine.proposed[before:]][:1] == [EnvelopeKind.COMMANDS]

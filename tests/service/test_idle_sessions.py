@@ -24,7 +24,7 @@ from matchengine.sessions import (
 def bound(node):
     """Raise the node to library level 1, with room for few answers."""
     node.machine = SessionMachine(node.machine.inner, SessionLimits(answer_bytes=60, answer_bytes_per_session=40))
-    node.propose(raise_levels_envelope(Levels(1, 0)))
+    node.propose_envelope(raise_levels_envelope(Levels(1, 0)))
 
 
 async def test_every_node_logs_which_session_ended_and_why(node, caplog):
@@ -32,11 +32,11 @@ async def test_every_node_logs_which_session_ended_and_why(node, caplog):
     caplog.set_level(logging.INFO)
     expiry = SessionExpiry(node.machine, 10**9)
     for session in (7, 8, 9):
-        node.propose(open_envelope(f"c{session}", session))
+        node.propose_envelope(open_envelope(f"c{session}", session))
     for session in (7, 8):
         for sequence in (1, 2, 3):
-            node.propose(command_envelope(session, sequence, 0, b"1"))
-    node.propose(end_session_envelope(node.machine.listing()[-1].number))
+            node.propose_envelope(command_envelope(session, sequence, 0, b"1"))
+    node.propose_envelope(end_session_envelope(node.machine.listing()[-1].number))
     for _ in range(2):
         log_endings(expiry)
     evicted, ended = caplog.records
@@ -49,7 +49,7 @@ async def test_every_node_logs_which_session_ended_and_why(node, caplog):
 @pytest.mark.parametrize("leads", [True, False])
 async def test_only_a_leader_ends_idle_sessions(node, leads):
     bound(node)
-    node.propose(open_envelope("idle", 7))
+    node.propose_envelope(open_envelope("idle", 7))
     node.lead(leads)
     expiry = SessionExpiry(node.machine, 1)
     expiry.interval_ns = 1
@@ -70,9 +70,9 @@ async def test_endings_are_logged_once_their_entry_has_been_executed(node, caplo
     for _ in range(20):
         await asyncio.sleep(0)
     for session in (7, 8, 9):
-        node.propose(open_envelope("a", session))
+        node.propose_envelope(open_envelope("a", session))
     node.engine.machine_is_readable = False
-    node.propose(end_session_envelope(node.machine.listing()[0].number))
+    node.propose_envelope(end_session_envelope(node.machine.listing()[0].number))
     for _ in range(20):
         await asyncio.sleep(0)
     assert caplog.records == []

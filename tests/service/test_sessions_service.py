@@ -36,7 +36,7 @@ def bounded(node):
 
     def make(**limits):
         node.machine = SessionMachine(node.machine.inner, SessionLimits(**limits) if limits else None)
-        node.propose(raise_levels_envelope(Levels(1, 0)))
+        node.propose_envelope(raise_levels_envelope(Levels(1, 0)))
         node.engine.proposed.clear()
         return node
 
@@ -135,10 +135,10 @@ async def test_the_limit_of_all_sessions_is_told_in_words(bounded, serving):
 async def test_a_place_that_was_freed_behind_the_applied_entries_is_seen(bounded, serving):
     """A refusal waits for the point that a linearizable read would."""
     node = bounded(sessions=1)
-    node.propose(open_envelope("", 7))
+    node.propose_envelope(open_envelope("", 7))
 
     async def catch_up():
-        node.propose(close_envelope(7))
+        node.propose_envelope(close_envelope(7))
         return node.engine.index
 
     node.read_index = catch_up
@@ -199,7 +199,7 @@ async def test_a_session_that_was_opened_behind_the_applied_entries_is_no_strang
     node = bounded()
 
     async def catch_up():
-        node.propose(open_envelope("", 7))
+        node.propose_envelope(open_envelope("", 7))
         return node.engine.index
 
     node.read_index = catch_up
@@ -345,3 +345,10 @@ async def test_at_level_0_an_operator_is_told_what_is_missing(node, serving, fai
             )
             assert metadata["matchengine-reason"] == "refused"
         assert len(node.engine.proposed) == proposed
+
+
+@pytest.mark.parametrize("command", [b"x", open_envelope("", 7)], ids=["short", "like an envelope"])
+async def test_a_command_without_a_session_is_refused_before_the_log(node, command):
+    with pytest.raises(RefusedError, match=r"in client sessions only; send the command through Node\.client"):
+        await node.propose(command)
+    assert command not in node.engine.proposed

@@ -93,8 +93,8 @@ class EdgeNode(Protocol):
         """False while a command is half executed, or a snapshot replaces the state."""
         ...
 
-    def propose(self, data: bytes) -> PendingOutcome:
-        """Replicate one entry."""
+    def propose_envelope(self, envelope: bytes) -> PendingOutcome:
+        """Replicate one entry for the session table."""
         ...
 
     def propose_command(self, command: SessionCommand) -> PendingOutcome:

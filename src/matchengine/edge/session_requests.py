@@ -90,7 +90,7 @@ class SessionRequests:
 
     async def ask(self, envelope: bytes) -> SessionAnswer:
         """The session table's answer to one entry."""
-        return decode_answer((await self._node.propose(envelope)).result)
+        return decode_answer((await self._node.propose_envelope(envelope)).result)
 
     async def _ask_open(self, session_id: int, envelope: bytes) -> SessionStatus:
         status = await self._ownership(session_id)

@@ -59,8 +59,8 @@ class LeveledNode(Protocol):
         """Address of the known leader, or ``""``."""
         ...
 
-    def propose(self, data: bytes) -> asyncio.Future[Outcome]:
-        """Replicate one command; the future gets its index and result."""
+    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
+        """Replicate one entry for the session table; the future gets its index and result."""
         ...
 
     async def read_index(self) -> Index:
@@ -130,7 +130,7 @@ class FeatureLevels:
         have joined meanwhile.
         """
         if self._begin_at is not None and self.must_begin:
-            self._beginning = self._node.propose(raise_levels_envelope(self._begin_at))
+            self._beginning = self._node.propose_envelope(raise_levels_envelope(self._begin_at))
             self._beginning.add_done_callback(self._tell_begun)
 
     def _tell_begun(self, raising: asyncio.Future[Outcome]) -> None:
@@ -161,7 +161,7 @@ class FeatureLevels:
             if (now.term, now.configuration_index) != (before.term, before.configuration_index):
                 raise BusyError("the membership changed during the check of the feature levels; try again")
             # An operator who gives up does not take the entry back, and a node that joins has to execute its level.
-            outcome = await outlast(self._node.propose(raise_levels_envelope(target)))
+            outcome = await outlast(self._node.propose_envelope(raise_levels_envelope(target)))
             text = "feature level %(level)s is in force since index %(index)d; it was %(before)s"
             logger.info(text, {"level": target, "index": outcome.index, "before": active})
             return Upgrade(active, self._require_active(), outcome.index, members)

@@ -20,7 +20,15 @@ from matchengine.edge.command_gatherer import CommandGatherer
 from matchengine.engine import Done, EngineStatus, Failure, LocalReplica, Outcome, Settle
 from matchengine.engines.choose import make_engine
 from matchengine.engines.outlasting import outlast
-from matchengine.errors import BusyError, MachineError, MatchEngineError, NotLeaderError, StoppedError, text_of
+from matchengine.errors import (
+    BusyError,
+    MachineError,
+    MatchEngineError,
+    NotLeaderError,
+    RefusedError,
+    StoppedError,
+    text_of,
+)
 from matchengine.grpc_endpoints import add_port, make_server, services_of
 from matchengine.raft.proposals import ChangeMembership
 from matchengine.raft.ready import SoftState
@@ -289,7 +297,25 @@ class RaftNode:
         ``extensions`` travel with the entry and mean nothing to this library, as in HashiCorp's Raft.
         The future raises NotLeaderError, BusyError, RefusedError or StoppedError if the command was not executed, and
         UnknownOutcomeError if it may still take effect.
+
+        The call itself raises RefusedError for a machine with sessions, such as that of a :class:`matchengine.Node`.
         """
+        if isinstance(self.machine, SessionMachine):
+            raise RefusedError(
+                f"propose: node {self.config.id} executes commands in client sessions only; "
+                "send the command through Node.client() or a matchengine.Client"
+            )
+        return self._propose_entry(data, extensions)
+
+    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
+        """Replicate an entry of :mod:`matchengine.sessions.envelopes`; for the library's own services.
+
+        The result is the session table's answer, whose status the caller checks.  The future raises as that of
+        :meth:`propose`.
+        """
+        return self._propose_entry(envelope)
+
+    def _propose_entry(self, data: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
         self.commands.send_waiting()
         future: asyncio.Future[Outcome] = self._loop.create_future()
         self._propose(data, _settler(future), extensions)
@@ -307,7 +333,7 @@ class RaftNode:
         """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.
 
         Small commands of many sessions may share an entry.  Those of one session keep the order of the calls, and no
-        entry that :meth:`propose` or :meth:`barrier` appends later overtakes them.
+        entry that :meth:`propose_envelope` or :meth:`barrier` appends later overtakes them.
         """
         future: asyncio.Future[Outcome] = self._loop.create_future()
         self.commands.propose(command, _settler(future))

@@ -38,7 +38,7 @@ async def end_idle_sessions(node: RaftNode, expiry: SessionExpiry) -> None:
             log_endings(expiry)
         if node.is_leader and (envelope := expiry.expire(time.monotonic_ns(), time.time_ns())):
             with contextlib.suppress(MatchEngineError):  # the sessions are still idle at the next look
-                await node.propose(envelope)
+                await node.propose_envelope(envelope)
 
 
 def log_endings(expiry: SessionExpiry) -> None:

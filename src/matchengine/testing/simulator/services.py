@@ -136,10 +136,10 @@ class _EdgeNode:
     def applied(self) -> Index:
         return self._process.replica.applied
 
-    def propose(self, data: bytes) -> PendingOutcome:
+    def propose_envelope(self, envelope: bytes) -> PendingOutcome:
         self.commands.send_waiting()
         outcome: SimulatedResult[Outcome] = SimulatedResult()
-        self._process.replica.propose(data, outcome.settle)
+        self._process.replica.propose(envelope, outcome.settle)
         return outcome
 
     def propose_command(self, command: SessionCommand) -> PendingOutcome:
@@ -232,7 +232,7 @@ class SimulatedServices:
         if now_ns >= self._expires_at:
             self._expires_at = now_ns + self._expiry.interval_ns
             if process.leads and (envelope := self._expiry.expire(now_ns, process.host.now_ns())):
-                self._node.propose(envelope)
+                self._node.propose_envelope(envelope)
 
     def leadership_changed(self, *, leads: bool) -> None:
         """This node begins to lead, or has ceased to."""
