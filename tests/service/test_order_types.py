@@ -93,6 +93,23 @@ async def test_partners_cancel_each_other(trading):
         assert [(report.cl_ord_id, report.reason) for report in done] == [(2, ""), (1, "PARTNER_DONE")]
 
 
+async def test_a_partner_may_be_named_by_its_text(trading):
+    async with trading(level=2) as (client, _):
+        await client.market_order("ACME", SELL, "5.0", cl_ord_id="loss", stop_price="0.90")
+        await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="profit", partner="loss")
+        done = await client.cancel("profit")
+        assert [(report.text_id, report.reason) for report in done] == [("profit", ""), ("loss", "PARTNER_DONE")]
+
+
+async def test_an_invalid_text_is_not_taken_for_an_omitted_id(trading):
+    async with trading(level=2) as (client, _):
+        await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
+        (renamed,) = await client.replace("ACME", 1, price="1.20", new_cl_ord_id="two words")
+        assert renamed.reason == "INVALID_CL_ORD_ID"
+        (paired,) = await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=2, partner="two words")
+        assert paired.reason == "INVALID_CL_ORD_ID"
+
+
 async def test_client_ids_may_be_texts(trading):
     async with trading(level=2) as (client, reader):
         (placed,) = await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="entry-1")
@@ -181,6 +198,7 @@ async def test_a_cancellation_at_a_later_time_needs_its_level(trading):
         ({"display_quantity": "1.0"}, "UNKNOWN_COMMAND"),
         ({"stop_price": "1.00"}, "UNKNOWN_COMMAND"),
         ({"partner": 9}, "UNKNOWN_COMMAND"),
+        ({"partner": "loss"}, "UNKNOWN_COMMAND"),
     ],
     ids=str,
 )

@@ -324,7 +324,7 @@ class OrderTerms(TypedDict, total=False):
     post_only: bool
     self_trade: pb.SelfTrade
     #: The ``cl_ord_id`` of an open order: one of the two cancels the other.
-    partner: int
+    partner: int | str
 
 
 class InstrumentRules(TypedDict, total=False):
@@ -691,7 +691,10 @@ def _set_name(message: Any, prefix: str, name: int | str) -> None:
 
 def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
     for field, value in terms.items():
-        setattr(order, field, _text(field, value) if field in _DECIMAL_TERMS else value)
+        if field == "partner" and isinstance(value, str):
+            order.partner_text_id = value
+        else:
+            setattr(order, field, _text(field, value) if field in _DECIMAL_TERMS else value)
     if order.expire_time:
         order.time_in_force = pb.TIME_IN_FORCE_GTD
     if order.stop_price or order.trail:

@@ -164,16 +164,22 @@ def order_name(number: int, text: str, level: int) -> int:
     return named if named < FIRST_TEXT or level > 1 else 0
 
 
+def _fault_of_optional_name(text: str, level: int) -> Reason:
+    """The reason against a text where the id may be omitted: the exchange would take its number, 0, for that."""
+    return Reason.INVALID_CL_ORD_ID if text and not order_name(0, text, level) else Reason.NONE
+
+
 def _has_terms(order: pb.NewOrder) -> bool:
     prices = order.stop_price or order.trail or order.display_quantity or order.min_quantity
-    return bool(prices or order.expire_time or order.partner or order.peg or order.peg_offset or order.floating)
+    partner = order.partner or order.partner_text_id
+    return bool(prices or order.expire_time or partner or order.peg or order.peg_offset or order.floating)
 
 
 def _level_of_terms(order: pb.NewOrder) -> int:
     """The machine level from which on an order can have its terms."""
     if order.floating:
         return 3
-    return 2 if order.partner or order.trail or order.peg or order.peg_offset else 1
+    return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
 
 
 def _new_order(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
@@ -187,7 +193,7 @@ def _new_order(command: pb.Command, engine: MatchingEngine, level: int) -> bytes
         # Below their level the terms would be taken for a command, or not be seen.  The exchange rejects other new
         # values itself.
         is_known = level >= _level_of_terms(order)
-        terms, invalid = _terms(order, engine, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
+        terms, invalid = _terms(order, engine, level, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
     kind = _small(order.ord_type, 15) | _TIMES_IN_FORCE.get(order.time_in_force, 15) << 4
     flags = OrderFlag.POST_ONLY * order.post_only | _small(order.self_trade, 7) * OrderFlag.SELF_TRADE
     side = _small(order.side, 255)
@@ -206,7 +212,7 @@ def _new_order(command: pb.Command, engine: MatchingEngine, level: int) -> bytes
     )
 
 
-def _terms(order: pb.NewOrder, engine: MatchingEngine, invalid: int) -> tuple[bytes, int]:
+def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
     """The record before the order, and the first reason against order or terms."""
     instrument = engine.find_instrument(order.symbol)
     amounts, trail, offset = [0, 0, 0], Trail.PRICE, 0
@@ -225,9 +231,9 @@ def _terms(order: pb.NewOrder, engine: MatchingEngine, invalid: int) -> tuple[by
             if text:
                 amounts[place], reason = parse(instrument, text)
                 invalid = invalid or reason
-    return TERMS.pack(
-        CommandType.TERMS, trail, _peg(order), offset, *amounts, order.expire_time, order.partner
-    ), invalid
+    partner = order_name(order.partner, order.partner_text_id, level)
+    invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
+    return TERMS.pack(CommandType.TERMS, trail, _peg(order), offset, *amounts, order.expire_time, partner), invalid
 
 
 def _peg(order: pb.NewOrder) -> int:
@@ -303,7 +309,7 @@ def _replace(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
         flags,
         instrument,
         command.account,
-        invalid,
+        invalid or _fault_of_optional_name(change.text_id, level),
         order_name(change.cl_ord_id, change.text_id, level),
         order_name(change.orig_cl_ord_id, change.orig_text_id, level),
         price,

@@ -175,7 +175,7 @@ class InstrumentRules(_message.Message):
     def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
 
 class NewOrder(_message.Message):
-    __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating")
+    __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id")
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     SIDE_FIELD_NUMBER: _ClassVar[int]
@@ -195,6 +195,7 @@ class NewOrder(_message.Message):
     PEG_FIELD_NUMBER: _ClassVar[int]
     PEG_OFFSET_FIELD_NUMBER: _ClassVar[int]
     FLOATING_FIELD_NUMBER: _ClassVar[int]
+    PARTNER_TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     cl_ord_id: int
     symbol: str
     side: Side
@@ -214,7 +215,8 @@ class NewOrder(_message.Message):
     peg: Peg
     peg_offset: str
     floating: bool
-    def __init__(self, cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner: _Optional[int] = ..., text_id: _Optional[str] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ...) -> None: ...
+    partner_text_id: str
+    def __init__(self, cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner: _Optional[int] = ..., text_id: _Optional[str] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner_text_id: _Optional[str] = ...) -> None: ...
 
 class CancelOrder(_message.Message):
     __slots__ = ("orig_cl_ord_id", "orig_text_id")
