@@ -56,3 +56,13 @@ def test_a_time_that_the_exchange_does_not_know_is_refused_by_name(sent, capsys,
     assert main(["submit", "ACME", "sell", "5", "9", "--until", until]) == 2
     assert f"--until {until}" in capsys.readouterr().err
     assert sent == []
+
+
+@pytest.mark.parametrize("name", [17, 2**64 - 1, "entry-1", "007", "1.5", str(2**64)])
+def test_a_client_id_is_a_number_or_a_text(sent, name):
+    assert main(["submit", "ACME", "sell", "5", "9", "--id", str(name), "--partner", str(name)]) == 0
+    assert main(["cancel", str(name)]) == 0
+    order, cancel = sent[0].new_order, sent[1].cancel
+    assert (order.cl_ord_id or order.text_id) == name
+    assert (order.partner or order.partner_text_id) == name
+    assert (cancel.orig_cl_ord_id or cancel.orig_text_id) == name

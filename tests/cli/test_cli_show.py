@@ -11,7 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from matchengine.cli.feeds import _shown
-from matchengine.cli.show import console, show_reports
+from matchengine.cli.show import console, open_order_line, order_table, show_reports
 from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.data.archive import ArchiveProgress
 from matchengine.printable import json_line
@@ -65,3 +65,11 @@ def test_a_followed_book_fits_the_terminal(monkeypatch):
         show(SimpleNamespace(symbol="ACME", asks=levels, bids=levels), 10)
     shown = Text.from_ansi(out.file.getvalue()).plain
     assert [shown.count(level.price) for level in levels] == [4] * 9 + [0]  # on both sides, and again at the end
+
+
+def test_an_order_is_shown_with_its_text(capsys):
+    order = pb.OrderResponse(cl_ord_id=2**63, text_id="[/b]:x:")
+    show_reports([pb.Report(exec_type="0", cl_ord_id=2**63, text_id=order.text_id)], as_json=False)
+    console().print(order_table([order]))
+    assert capsys.readouterr().out.count(order.text_id) == 2
+    assert order.text_id in open_order_line(order)

@@ -8,12 +8,12 @@ import pytest
 from matchengine.cli.main import main
 
 CASES = [
-    ("cancel 17.4", "ID '17.4' is not a whole number from 1 to"),
-    ("cancel x", "ID 'x' is not a whole number"),
-    ("cancel 0", "ID 0 is not a whole number from 1 to"),
-    ("submit ACME buy 1 1 --id 1.5", "--id: '1.5' is not a whole number"),
-    ("submit ACME buy 1 1 --id 0", "--id: 0 is not a whole number from 1 to"),
-    ("submit ACME buy 1 1 --id 18446744073709551616", "--id: 18446744073709551616 is not a whole number from 1 to"),
+    ("cancel café", "ID 'café' is not a number from 1 on, or 1 to 36 printable ASCII characters"),
+    ("order --order-id x", "--order-id: 'x' is not a whole number"),
+    ("cancel 0", "ID '0' is not a number from 1 on"),
+    ("submit ACME buy 1 1 --partner é", "--partner: 'é' is not a number"),
+    ("submit ACME buy 1 1 --id 0", "--id: '0' is not a number from 1 on"),
+    ("submit ACME buy 1 1 --id " + "1" * 37, "or 1 to 36 printable ASCII characters"),
     ("submit ACME buy 1 1 --account -1", "--account: -1 is not a whole number from 0 to 4294967295"),
     ("submit ACME hold 1 1", '"hold" for SIDE'),
     ("submit ACME buy", "QUANTITY"),

@@ -7,6 +7,8 @@ from typing import Annotated, TypeAlias
 
 from cyclopts import Parameter, Token
 
+from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+
 DEFAULT_ADDRESSES = "127.0.0.1:50051"
 _MOST_DIGITS = 30
 _SHOWN = 40
@@ -48,8 +50,24 @@ def whole(low: int | None = None, high: int | None = None, name: str = "") -> Pa
     return Parameter(converter=converter)
 
 
+def _order_name(low: int) -> Parameter:
+    """A parameter for a client order id: a number from ``low`` on, or a text."""
+    rule = f"a number from {low} on, or 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
+
+    def convert(_: type, tokens: Sequence[Token]) -> int | str:
+        text, place = tokens[0].value, "" if tokens[0].keyword else "ID "
+        if not number_of(text) or (low and text == "0"):
+            raise ValueError(f"{place}{text[:_SHOWN]!r} is not {rule}")
+        # 007 is a text for the exchange, and another id than 7.
+        is_number = text.isdigit() and text == str(int(text)) and int(text) < 2**64
+        return int(text) if is_number else text
+
+    converter: Callable[..., int | str] = convert
+    return Parameter(converter=converter)
+
+
 Whole: TypeAlias = Annotated[int, whole()]
-OrderName: TypeAlias = Annotated[int, whole(1, 2**64 - 1, "ID")]
+OrderName: TypeAlias = Annotated[int | str, _order_name(1)]
 #: A client order id that may be omitted.
-OptionalOrderName: TypeAlias = Annotated[int, whole(0, 2**64 - 1)]
+OptionalOrderName: TypeAlias = Annotated[int | str, _order_name(0)]
 Account: TypeAlias = Annotated[int, whole(0, 2**32 - 1), Parameter(help="The trading account.")]

@@ -89,7 +89,8 @@ def submit(
     price
         The limit price, a decimal number. Without a price the order is a market order.
     id
-        The order's client id, unique among the account's open orders. The default is the current time in nanoseconds.
+        The order's client id, a number or a text of up to 36 characters, unique among the account's open orders.
+        The default is the current time in nanoseconds.
     tif
         Time in force: good till cancel, immediate or cancel, fill or kill, until midnight (UTC), or for one
         auction only.
@@ -295,7 +296,7 @@ def order(
     id: OptionalOrderName = 0,  # noqa: A002 - the argument's name
     /,
     *,
-    order_id: OptionalOrderName = 0,
+    order_id: Annotated[int, whole(0, 2**64 - 1)] = 0,
     account: Account = 1,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
@@ -338,12 +339,14 @@ def _ended(order: pb.OrderResponse) -> str:
     return f": {' '.join(filter(None, words))}, cum {order.cum_qty or '0'}"
 
 
-async def _find(addresses: str, tls: str, account: int, *, cl_ord_id: int = 0, order_id: int = 0) -> pb.OrderResponse:
+async def _find(
+    addresses: str, tls: str, account: int, *, cl_ord_id: int | str = 0, order_id: int = 0
+) -> pb.OrderResponse:
     async with ExchangeReader(addresses, tls=tls, account=account) as reader:
         return await reader.order(order_id=order_id, cl_ord_id=cl_ord_id)
 
 
-async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int) -> str:
+async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int | str) -> str:
     """The symbol of an open order, whose decimals are needed to translate quantity and price."""
     found = await _find(addresses, tls, account, cl_ord_id=cl_ord_id)
     if not found.found:
@@ -351,5 +354,5 @@ async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int) -> 
     return found.symbol
 
 
-def _named(account: int, cl_ord_id: int, order_id: int) -> str:
+def _named(account: int, cl_ord_id: int | str, order_id: int) -> str:
     return f"order {order_id} of the exchange" if order_id else f"order {cl_ord_id} of account {account}"

@@ -54,7 +54,7 @@ def _report_line(report: pb.Report, sent: str) -> str:
     if report.exec_type == "r":
         return f"{report.canceled_orders} orders canceled"
     what = _EXEC_TYPES.get(report.exec_type, report.exec_type)
-    words = [f"{what:<15} order {report.cl_ord_id or report.orig_cl_ord_id}"]
+    words = [f"{what:<15} order {_name_of(report) or report.orig_text_id or report.orig_cl_ord_id}"]
     if report.order_id:
         words[0] += f" (exchange id {report.order_id})"
     if sent and report.exec_type in _REJECTED:
@@ -73,6 +73,11 @@ def _report_line(report: pb.Report, sent: str) -> str:
     return "  ".join(words)
 
 
+def _name_of(order: pb.Report | pb.OrderResponse) -> int | str:
+    """The client id of an order: its text if that is known, otherwise its number."""
+    return order.text_id or order.cl_ord_id
+
+
 def execution_line(report: pb.Report) -> str:
     """A past report in one line, with its number and the time of the exchange in UTC."""
     number = f"{report.sequence}  " if report.sequence else ""
@@ -81,7 +86,7 @@ def execution_line(report: pb.Report) -> str:
 
 def open_order_line(order: pb.OrderResponse) -> str:
     """An open order in one line."""
-    head = f"order {order.cl_ord_id} of account {order.account} (exchange id {order.order_id})"
+    head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
     what = f"{_SIDES[order.side]}{order.symbol} @ {_price_of(order) or 'market'}"
     return f"{head}  {what}  {'' if order.found else 'closed, '}leaves {order.leaves_qty}, cum {order.cum_qty}"
 
@@ -92,7 +97,8 @@ def order_table(orders: Sequence[pb.OrderResponse]) -> Table:
     for header in ("id", "exchange id", "symbol", "side", "price", "leaves", "cum"):
         table.add_column(header, justify="left" if header in ("symbol", "side") else "right")
     for order in sorted(orders, key=lambda order: order.order_id):
-        names = (str(order.cl_ord_id), str(order.order_id), order.symbol, _SIDES[order.side].strip())
+        # As Text, because an id may look like markup.
+        names = (Text(str(_name_of(order))), str(order.order_id), order.symbol, _SIDES[order.side].strip())
         table.add_row(*names, _price_of(order), order.leaves_qty, order.cum_qty)
     return table
 
