@@ -9,7 +9,7 @@ from matchengine.errors import NewerVersionError
 from matchengine.exchange.door import NEWEST_LEVEL
 from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
-from matchengine.feeds.history import HISTORY_BYTES, AppliedBatch, History
+from matchengine.feeds.history import HISTORY_BATCHES, HISTORY_BYTES, AppliedBatch, History
 from matchengine.feeds.positions import Bookings, changed_bookings
 from matchengine.raft.types import Entry
 from matchengine.state_machine import Execution, finish
@@ -67,10 +67,12 @@ class ExchangeStateMachine:
 class RecordedExchange(ExchangeStateMachine):
     """An exchange that can be followed: ``history`` gets every batch of orders that it executes."""
 
-    def __init__(self, seed: int = 0, history_bytes: int = HISTORY_BYTES) -> None:
-        """``seed`` as in :class:`MatchingEngine`; ``history_bytes`` as in :class:`History`."""
+    def __init__(
+        self, seed: int = 0, history_bytes: int = HISTORY_BYTES, history_batches: int = HISTORY_BATCHES
+    ) -> None:
+        """``seed`` as in :class:`MatchingEngine`; the others are the limits of :class:`History`."""
         super().__init__(seed, is_recorded=True)
-        self.history = History(history_bytes)
+        self.history = History(history_bytes, history_batches)
         self.bookings = Bookings()
 
     def apply(self, entries: Sequence[Entry]) -> list[bytes]:

@@ -220,6 +220,18 @@ def test_after_a_restore_the_gap_is_told():
     assert len(spans(feed, feed.sequence - 1)) == 1
 
 
+def test_a_feed_and_a_history_keep_a_bounded_number_of_batches():
+    node = Node(history_batches=3)
+    node.catch_up()
+    feed = node.books.follow(1)
+    for name in range(1, 11):
+        node.execute(batch(new(name, SELL, 1, 100)))
+        node.catch_up()
+    assert node.exchange.history.end - node.exchange.history.begin == 3
+    assert len(spans(feed, 7)) == 3
+    assert feed.since(6, ALL) is None
+
+
 def test_what_a_feed_and_a_history_keep_is_bounded():
     node = Node(history_bytes=20_000)
     node.books = BookFeeds(node.exchange.engine, node.exchange.history, most_bytes=5_000)

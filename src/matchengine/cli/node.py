@@ -19,6 +19,7 @@ from matchengine.cli.settings import Variables, as_toml, settings_file
 from matchengine.config import ENGINE_TIMING, NodeConfig, is_loopback
 from matchengine.engine import EngineName
 from matchengine.exchange_machine import RecordedExchange
+from matchengine.feeds.history import HISTORY_BATCHES
 from matchengine.kernel_build import describe, require_fresh
 from matchengine.levels import Levels
 from matchengine.raft.settings import PROFILES
@@ -48,6 +49,7 @@ def node(
     connections: Whole = 4096,
     client_orders: Whole = 0,
     feed_memory: Annotated[int, whole(1, 65_536)] = 64,
+    feed_batches: Annotated[int, whole(1, 10**9)] = HISTORY_BATCHES,
     client_calls: Whole = 1000,
     client_open_calls: Whole = 1024,
     client_memory: Whole = 64,
@@ -99,6 +101,8 @@ def node(
         Most orders per second from one client, so that it does not slow down the others; 0 for no limit.
     feed_memory
         MiB of recent reports and trades that the node remembers, so that clients can go on behind an interruption.
+    feed_batches
+        Most batches of orders that the node remembers for the same purpose, however small they are.
     client_calls
         Most gRPC calls per second of one client; 0 for no limit.
     client_open_calls
@@ -151,5 +155,5 @@ def node(
         complain(f"anyone who can reach {metrics} can read the metrics: that port has no authentication")
     if until_eof:
         stop_at_eof()
-    machine = SessionMachine(RecordedExchange(secrets.randbits(63), feed_memory * 2**20))
+    machine = SessionMachine(RecordedExchange(secrets.randbits(63), feed_memory * 2**20, feed_batches))
     return run_process(node_config, machine, serve(exchange_services), reload=lambda: reload_settings(settings))

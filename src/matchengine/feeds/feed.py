@@ -48,18 +48,25 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 class Feed:
     """Spans from the sequence ``start`` to the sequence ``sequence``.
 
-    The oldest ones go when there are more than ``most_bytes``.  ``pick`` returns the feed's records in a batch, each of
-    ``record_bytes``.
+    The oldest ones go when there are more than ``most_bytes`` or ``most_spans``.  ``pick`` returns the feed's records
+    in a batch, each of ``record_bytes``.
 
     All nodes have equal spans, because each is made from one batch of the log.
     """
 
     def __init__(
-        self, number: int, sequence: int, position: int, pick: Callable[[AppliedBatch], Records], record_bytes: int
+        self,
+        number: int,
+        sequence: int,
+        position: int,
+        pick: Callable[[AppliedBatch], Records],
+        record_bytes: int,
+        most_spans: int,
     ) -> None:
         self.number = number
         self._pick = pick
         self._record_bytes = record_bytes
+        self._most_spans = most_spans
         self.followers = 0
         self.most_bytes = 0
         self.restart(sequence, position)
@@ -94,7 +101,7 @@ class Feed:
     @property
     def is_full(self) -> bool:
         """Whether the oldest spans have to go."""
-        return self._bytes > self.most_bytes
+        return self._bytes > self.most_bytes or len(self._spans) > self._most_spans
 
     def add_before(self, position: int, batch: AppliedBatch, count: int, kept: Records | AppliedBatch) -> None:
         """Add what the batch at ``position`` did, the one before ``start``."""

@@ -33,7 +33,8 @@ class Feeds(ABC):
     """The feeds of one kind.
 
     They are read when :meth:`catch_up` is called.  That is a generator, which pauses often enough for other work; no
-    two may run at a time.  All feeds together keep about ``most_bytes``.
+    two may run at a time.  All feeds together keep about ``most_bytes``, and each at most as many batches as the
+    history may.
     """
 
     def __init__(self, engine: MatchingEngine, history: History, most_bytes: int = HISTORY_BYTES) -> None:
@@ -108,7 +109,9 @@ class Feeds(ABC):
         def pick(batch: AppliedBatch) -> Records:
             return _joined([part for found in records(splitter, batch) for _, part in found])
 
-        return Feed(number, self._sequence_of(number), self._position, pick, self._record_bytes)
+        return Feed(
+            number, self._sequence_of(number), self._position, pick, self._record_bytes, self._history.most_batches
+        )
 
     def _split(self) -> RecordSplitter:
         # Made only when there is something to read: a gateway begins and ends thousands of feeds at the same time.

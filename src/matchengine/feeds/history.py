@@ -14,6 +14,7 @@ from matchengine.exchange.layout import ANSWER_HEADER
 _OVERHEAD: Final = 400
 #: What a history keeps if nothing else is said.
 HISTORY_BYTES: Final = 64 * 2**20
+HISTORY_BATCHES: Final = 1_000_000
 
 
 class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
@@ -44,13 +45,14 @@ def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:
 
 
 class History:
-    """Keeps batches up to ``most_bytes``, numbered by their position: that of the first is ``begin``.
+    """Keeps batches up to ``most_bytes`` and ``most_batches``, numbered by their position; the first is ``begin``.
 
     ``on_news()`` is called after every change, after a restore on another thread.
     """
 
-    def __init__(self, most_bytes: int = HISTORY_BYTES) -> None:
+    def __init__(self, most_bytes: int = HISTORY_BYTES, most_batches: int = HISTORY_BATCHES) -> None:
         self.most_bytes = most_bytes
+        self.most_batches = most_batches
         self._batches: deque[AppliedBatch] = deque()
         self._bytes = 0
         self._is_outdated = False
@@ -79,7 +81,7 @@ class History:
         self.forget_if_outdated()
         self._batches.append(batch)
         self._bytes += batch.size
-        while self._bytes > self.most_bytes and len(self._batches) > 1:
+        while (self._bytes > self.most_bytes or len(self._batches) > self.most_batches) and len(self._batches) > 1:
             oldest = self._batches.popleft()
             self._bytes -= oldest.size
             self._forgotten = oldest.time
