@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from matchengine.exchange.layout import REPORT
-from matchengine.exchange.types import ExecType, Reason
+from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.feeds.history import reports_of
 from matchengine.raft.types import Entry
@@ -22,11 +22,15 @@ STEP_NS = 10**7
 def test_random_orders_do_everything() -> None:
     workload, exchange, chance = ExchangeWorkload(), RecordedExchange(), Chance(1, "orders")
     told = Counter()
+    unset = {Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSED_AT, Rule.MAKER_FEE}
     for number in range(1, 1500):
         for client in (1, 2, 3):
             data = workload.command(chance, client, number, workload.read(exchange, 0))
             stamp, name = EPOCH_NS + number * STEP_NS, "" if is_administrator(client) else f"trader {trader_of(client)}"
             exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=4, client=name)])
+        for instrument in exchange.engine.instruments[-2:]:
+            unset = {rule for rule in unset if not exchange.engine.rule(instrument.number, rule)}
+    assert not unset
     for position in range(exchange.history.begin, exchange.history.end):
         for chunk, start in reports_of(exchange.history[position]):
             told.update((report[0], report[3]) for report in REPORT.iter_unpack(chunk[start:]))

@@ -38,6 +38,19 @@ _LOT_DECIMALS: Final = range(1, 19)
 #: Later rounds would repeat a definition.
 _LAST_ROUND: Final = len(_PRICE_DECIMALS) * len(_LOT_DECIMALS) // 2 - 1
 
+#: The day closes and opens again within two seconds, because a run is short.
+_CLOSING_NS: Final = A_DAY - 2 * _SECOND_NS
+_NIGHT: Final = (
+    (Rule.CLOSED_AT, A_DAY - 3 * _SECOND_NS // 2),
+    (Rule.PRE_OPEN_AT, A_DAY - _SECOND_NS),
+    (Rule.OPENING_AUCTION_AT, A_DAY - _SECOND_NS // 2),
+    (Rule.CONTINUOUS_AT, A_DAY),
+)
+#: What is set together with a rule and its value.  Drawn one by one, the times would hardly ever make a whole schedule.
+_TOGETHER: Final[dict[tuple[Rule, int], Sequence[tuple[Rule, int]]]] = {
+    (Rule.CLOSING_AUCTION_AT, _CLOSING_NS): _NIGHT,
+    (Rule.TAKER_FEE, 100): ((Rule.MAKER_FEE, 40),),
+}
 #: Rules with their values: most of them let trade go on, and phases also change by the clock.
 _RULES: Final = (
     (Rule.MAX_QUANTITY, (0, 16)),
@@ -47,7 +60,7 @@ _RULES: Final = (
     (Rule.CANCEL_BEYOND_BAND, (0, 1)),
     (Rule.AUCTION_TIME, (_SECOND_NS // 2,)),
     (Rule.CONTINUOUS_AT, (A_DAY,)),
-    (Rule.CLOSING_AUCTION_AT, (0, A_DAY - 2 * _SECOND_NS)),
+    (Rule.CLOSING_AUCTION_AT, (0, _CLOSING_NS)),
     (Rule.POSITIONS, (1,)),
     (Rule.TAKER_FEE, (100,)),
     (Rule.PRO_RATA, (0, 1)),
@@ -158,19 +171,21 @@ def _revocation(chance: Chance, number: int) -> bytes:
 
 
 def _rules(chance: Chance, number: int, instruments: Sequence[TradedInstrument]) -> bytes:
-    """A phase, mostly that in which orders trade, and another rule or a limit of an account."""
+    """A phase, mostly that in which orders trade, and other rules or a limit of an account."""
     phase = Phase.CONTINUOUS if chance.happens(0.6) else chance.choice(tuple(Phase))
     instrument, price = chance.choice(instruments)
     if chance.happens(0.6):
         rule, values = chance.choice((*_RULES, (Rule.LOW_PRICE, (0, price - 4))))
-        other = _setting(rule, chance.choice(values), instrument, number)
+        drawn = rule, chance.choice(values)
+        others = [_setting(*each, instrument, number) for each in (drawn, *_TOGETHER.get(drawn, ()))]
     else:
         limit, values = chance.choice(_LIMITS)
         is_wide = limit < Limit.MAX_ORDER_QUANTITY
         account = chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1)
         place = 0 if is_wide else instrument
-        other = COMMAND.pack(CommandType.SET_LIMIT, limit, 0, 0, place, account, 0, number, 0, chance.choice(values), 0)
-    return _packed(other, _setting(Rule.PHASE, phase, instrument, number))
+        value = chance.choice(values)
+        others = [COMMAND.pack(CommandType.SET_LIMIT, limit, 0, 0, place, account, 0, number, 0, value, 0)]
+    return _packed(*others, _setting(Rule.PHASE, phase, instrument, number))
 
 
 def _setting(rule: Rule, value: int, instrument: int, number: int) -> bytes:
