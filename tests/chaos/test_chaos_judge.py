@@ -59,6 +59,14 @@ TRADES = ((100, 2), (100, 1))
 QUEUES = (((100, 2), (100, 4)), ())
 
 
+def test_the_book_by_price_is_judged() -> None:
+    assert judge(RECORDS, FeedView(queues=QUEUES, levels=(((100, 6, 2),), ()))).misfit == ""
+    for wrong in ((), ((100, 5, 2),), ((100, 6, 1),), ((100, 6, 2), (99, 1, 1))):
+        finding = judge(RECORDS, FeedView(queues=QUEUES, levels=(wrong, ())))
+        assert finding.has_wrong_feed
+        assert "it should be (((100, 6, 2),), ())" in finding.misfit
+
+
 def test_a_right_view() -> None:
     assert [len(reports) for reports in REPORTS.values()] == [4, 4]
     assert judge(RECORDS, FeedView(REPORTS, TRADES, QUEUES)).misfit == ""

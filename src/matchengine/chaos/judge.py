@@ -43,6 +43,9 @@ def judge(
         last = max((call.end or call.start for call in calls), default=0) + 1
         end: Operation[CallArguments, CallResult] = Operation(0, last, Follow(), last, view.queues)
         followed = check(FollowedModel(view), calls if view.may_go_on else [*calls, end], max_steps=max_steps)
+        if followed.verdict is Verdict.LINEARIZABLE:
+            # The book by order is that of the reference book now.
+            return Finding(followed.verdict, followed.steps, view.misfit_of_levels())
         if followed.verdict is not Verdict.NOT_LINEARIZABLE:
             return _finding(followed)
     alone = _finding(check(BookModel(), calls, max_steps=max_steps))

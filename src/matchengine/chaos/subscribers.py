@@ -14,9 +14,9 @@ import msgspec
 
 from matchengine.chaos.call_history import Expiry, PriceQueue, Record, Told, price_of, quantity_of, told_of
 from matchengine.chaos.traders import ChaosMarket
-from matchengine.chaos.views import FeedView, Trade
+from matchengine.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.client.exchange import ExchangeReader
-from matchengine.client.live_books import LiveQueues
+from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.errors import GapError
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -107,6 +107,7 @@ class Subscribers:
         ]
         self._reports = {reader.account: _Reports() for reader in self._readers}
         self._books: dict[str, LiveQueues] = {}
+        self._books_by_price: dict[str, LiveBook] = {}
         self._trades: dict[str, _Trades] = {}
 
     async def run(self) -> None:
@@ -121,6 +122,8 @@ class Subscribers:
                         reader = self._readers[len(self._books) % len(self._readers)]
                         self._books[symbol] = reader.follow_by_order(symbol)
                         following.create_task(self._follow_book(self._books[symbol]))
+                        self._books_by_price[symbol] = reader.follow(symbol)
+                        following.create_task(self._follow_book(self._books_by_price[symbol]))
                         following.create_task(self._follow_trades(reader, symbol))
                 await asyncio.sleep(self._pause_s)
 
@@ -143,7 +146,7 @@ class Subscribers:
         except GapError:
             seen.has_gap = True
 
-    async def _follow_book(self, book: LiveQueues) -> None:
+    async def _follow_book(self, book: LiveBook | LiveQueues) -> None:
         async for _ in book:
             pass
 
@@ -156,12 +159,13 @@ class Subscribers:
             for account, reports in self._reports.items()
             if reports.are_complete(records)
         }
-        trades, book = self._trades.get(symbol), self._books.get(symbol)
+        trades, book, by_price = self._trades.get(symbol), self._books.get(symbol), self._books_by_price.get(symbol)
         return FeedView(
             reports,
             None if trades is None or trades.has_gap else tuple(trades.seen),
             None if book is None or may_go_on else (_queue(book.bids), _queue(book.asks)),
             may_go_on,
+            None if by_price is None else (_ladder(by_price.bids), _ladder(by_price.asks)),
         )
 
     def problems(self) -> Iterator[str]:
@@ -178,3 +182,7 @@ class Subscribers:
 
 def _queue(orders: Sequence[pb.BookOrder]) -> PriceQueue:
     return tuple((order.price_ticks, order.quantity_lots) for order in orders)
+
+
+def _ladder(levels: Sequence[pb.Level]) -> PriceLadder:
+    return tuple((level.price_ticks, quantity_of(level.quantity), level.orders) for level in levels)

@@ -24,6 +24,8 @@ from matchengine.exchange.types import ExecType, Side
 
 #: Price and quantity.
 Trade: TypeAlias = tuple[int, int]
+#: Price, quantity and number of orders of each level of a side, best price first.
+PriceLadder: TypeAlias = tuple[tuple[int, int, int], ...]
 
 _REJECTIONS = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 
@@ -33,13 +35,28 @@ class FeedView(msgspec.Struct, frozen=True):
 
     ``reports`` are those of each account that was followed without a gap, and ``trades`` and ``queues`` are None if
     there was a gap, or no subscriber.  ``queues`` are the last orders to buy and to sell in the book by order.  If the
-    feeds ``may_go_on``, only what has arrived is compared.
+    feeds ``may_go_on``, only what has arrived is compared.  ``levels`` are both sides of the last book by price.
     """
 
     reports: dict[int, tuple[Told, ...]] = {}
     trades: tuple[Trade, ...] | None = None
     queues: tuple[PriceQueue, PriceQueue] | None = None
     may_go_on: bool = False
+    levels: tuple[PriceLadder, PriceLadder] | None = None
+
+    def misfit_of_levels(self) -> str:
+        """How the book by price differs from the book by order; ``""`` if it does not, or one was not followed."""
+        if self.queues is None or self.levels is None:
+            return ""
+        right = tuple(map(_ladder_of, self.queues))
+        return "" if self.levels == right else f"the book by price is {self.levels}, it should be {right}"
+
+
+def _ladder_of(queue: PriceQueue) -> PriceLadder:
+    quantities: dict[int, list[int]] = {}
+    for price, quantity in queue:
+        quantities.setdefault(price, []).append(quantity)
+    return tuple((price, sum(shown), len(shown)) for price, shown in quantities.items())
 
 
 class FollowedBook(msgspec.Struct, frozen=True, gc=False):
