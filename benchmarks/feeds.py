@@ -1,9 +1,10 @@
-"""What subscribers cost, and how soon they hear of a change."""
+"""What subscribers cost, how much they receive, and how soon they hear of a change."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import statistics
 import sys
@@ -16,10 +17,12 @@ from typing import Any, NamedTuple
 import grpc
 
 from benchmarks.cluster import SYMBOL, cpu_s, percentile, running_cluster
-from benchmarks.flow import list_pass, load_normal_closed, send_listed_pass
+from benchmarks.flow import batches_of_pass, list_pass, load_normal_closed, send_listed_pass
 from matchengine.cli.loop import run
 from matchengine.client.exchange import BUY, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
+from matchengine.exchange.layout import BATCH_HEADER, INSTRUMENT, KIND_INSTRUMENT, VERSION
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Pairs of passes, one without and one with subscribers.
@@ -44,19 +47,41 @@ async def main(data: Path) -> None:
 
 async def _throughput(cluster: LocalCluster, commands: bytes) -> None:
     """Passes of the recorded flow, alternately alone and followed."""
-    ratios, costs = [], []
+    ratios, costs, heard = [], [], Counter[str]()
     async with ExchangeClient(cluster.addresses) as client:
         pids = [os.getpid(), *(node.pid for node in cluster.nodes)]
         for number in range(2, 2 * PAIRS + 2, 2):
             await list_pass(client, number)
             alone = await timed_pass(client, commands, number, pids)
             symbol = await list_pass(client, number + 1)
-            async with _followed(cluster, symbol, number + 1) as subscribers:
+            async with _followed(cluster, symbol, number + 1, heard) as subscribers:
                 followed = await timed_pass(client, commands, number + 1, [*pids, subscribers])
             ratios.append(followed.rate / alone.rate)
             costs.append(alone.cpu_us / followed.cpu_us)
             print(f"{alone} alone, {followed} followed on each node", flush=True)
     print(f"median ratio {statistics.median(ratios):.2f}; by CPU time {statistics.median(costs):.2f}")
+    _print_delivery(heard, _published(commands), PAIRS * len(cluster.addresses))
+
+
+def _published(commands: bytes) -> dict[str, int]:
+    """What one pass gives each feed, counted by an engine of this process; for a book, its last sequence."""
+    engine = MatchingEngine()
+    engine.execute(BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + INSTRUMENT.pack(0, 0, 1, 0, 1, 1) + b"P", 0)
+    for batch in batches_of_pass(commands, 1):
+        engine.execute(batch, 0)
+    return {"trades": engine.totals()[2], "reports": engine.account_sequence(1), "book": engine.book_sequence(1)}
+
+
+def _print_delivery(heard: Counter[str], published: dict[str, int], streams: int) -> None:
+    """Followers that fall behind cost less than those that receive everything, so the ratio needs these lines."""
+    print(f"until the end of their pass, {streams} streams of each feed together:")
+    for what in ("trades", "reports"):
+        due, gaps = streams * published[what], heard[f"gaps in {what}"]
+        print(f"  {what}: {heard[what]:,} of {due:,} delivered ({heard[what] / due:.1%}), {gaps:,} gaps")
+    for what in ("books by price", "books by order"):
+        reached = heard[what] / (streams * published["book"])
+        states, gaps = heard[f"states of {what}"], heard[f"gaps in {what}"]
+        print(f"  {what}: {states:,} states up to {reached:.1%} of the sequence, {gaps:,} times read again as a whole")
 
 
 class Speed(NamedTuple):
@@ -77,8 +102,11 @@ async def timed_pass(client: ExchangeClient, commands: bytes, number: int, pids:
 
 
 @contextlib.asynccontextmanager
-async def _followed(cluster: LocalCluster, symbol: str, account: int) -> AsyncIterator[int]:
-    """The id of a process that follows an instrument and an account with every feed of every node."""
+async def _followed(cluster: LocalCluster, symbol: str, account: int, heard: Counter[str]) -> AsyncIterator[int]:
+    """The id of a process that follows an instrument and an account with every feed of every node.
+
+    What it has received when the block ends is added to ``heard``.
+    """
     command = [sys.executable, "-m", "benchmarks.feeds", symbol, str(account), *cluster.addresses]
     subscribers = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE, env=os.environ)
     assert subscribers.stdout is not None
@@ -87,33 +115,45 @@ async def _followed(cluster: LocalCluster, symbol: str, account: int) -> AsyncIt
         if not await subscribers.stdout.readline():
             raise SystemExit("the subscribers have ended")
         yield subscribers.pid
+        if subscribers.returncode is not None:
+            raise SystemExit("the subscribers have ended during the pass")
     finally:
         with contextlib.suppress(ProcessLookupError):
             subscribers.terminate()
         said, _ = await subscribers.communicate()
-        print(said.decode().rstrip(), flush=True)
+    heard.update(json.loads(said))
 
 
 async def _follow_all(symbol: str, account: int, addresses: list[str]) -> None:
-    """Follow until the process is ended, as a user's program does; print how much there was."""
+    """Follow until the process is ended, as a user's program does; print what has arrived from all nodes, as JSON."""
     heard = Counter[str]()
 
-    async def follow(what: str, stream: Any, has_begun: asyncio.Event) -> None:
+    async def follow_records(what: str, stream: Any, has_begun: asyncio.Event) -> None:
         async for news in stream:
             has_begun.set()
-            heard[what] += len(getattr(news, what, "1"))
+            heard[what] += len(getattr(news, what))
+            heard[f"gaps in {what}"] += news.gap
+
+    async def follow_book(what: str, book: Any, has_begun: asyncio.Event) -> None:
+        sequence, readings = 0, 1
+        async for _ in book:
+            has_begun.set()
+            heard[what] += book.sequence - sequence
+            heard[f"states of {what}"] += 1
+            heard[f"gaps in {what}"] += book.readings - readings
+            sequence, readings = book.sequence, book.readings
 
     async with contextlib.AsyncExitStack() as stack, asyncio.TaskGroup() as following:
         begun = []
         for address in addresses:
             reader = await stack.enter_async_context(ExchangeReader(address, account=account, timeout_s=PATIENCE_S))
             streams = {
-                "states of books": reader.follow(symbol),
-                "states of books by order": reader.follow_by_order(symbol),
-                "trades": reader.trade_batches(symbol),
-                "reports": reader.report_batches(),
+                "books by price": (follow_book, reader.follow(symbol)),
+                "books by order": (follow_book, reader.follow_by_order(symbol)),
+                "trades": (follow_records, reader.trade_batches(symbol)),
+                "reports": (follow_records, reader.report_batches()),
             }
-            for what, stream in streams.items():
+            for what, (follow, stream) in streams.items():
                 begun.append(asyncio.Event())
                 following.create_task(follow(what, stream, begun[-1]))
         for event in begun:
@@ -122,7 +162,7 @@ async def _follow_all(symbol: str, account: int, addresses: list[str]) -> None:
         try:
             await asyncio.Event().wait()
         finally:
-            print("  " + ", ".join(f"{count:,} {what}" for what, count in heard.items()), flush=True)
+            print(json.dumps(heard), flush=True)
 
 
 async def _delays(cluster: LocalCluster) -> None:
