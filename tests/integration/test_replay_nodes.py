@@ -1,12 +1,14 @@
 """Recordings through real node processes, with the leader killed on the way."""
 
 import contextlib
+import itertools
 import lzma
 import os
 import signal
 import subprocess
 import sys
 import time
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -135,9 +137,9 @@ def test_an_interrupted_demonstration_leaves_no_process_behind(tmp_path, number,
     launcher = [sys.executable, "-c", LAUNCHER, str(int(ctrl_c))]
     arguments = ["demo", "--seconds", "60", "--work-dir", str(tmp_path)]
     process = subprocess.Popen([*launcher, *COMMAND, *arguments], env=ENVIRONMENT, stdout=subprocess.PIPE, text=True)
-    for line in process.stdout:
-        if "acknowledged" in line:
-            break
+    *_, invitation = itertools.takewhile(lambda line: "acknowledged" not in line, process.stdout)
+    with urllib.request.urlopen(invitation.split()[-1], timeout=200) as page:
+        assert b"<title>matchengine</title>" in page.read()
     assert processes_that_name(tmp_path)
     process.send_signal(number)
     process.communicate(timeout=200)

@@ -27,7 +27,8 @@ def demo(
 
     Example: `matchengine demo --seconds 12 --seed 7`
 
-    Exit code 0 if no order was lost or executed twice and all nodes agree.
+    Exit code 0 if no order was lost or executed twice and all nodes agree. With the extra `web`, it prints the
+    address of a page that shows the run.
 
     With `--web 127.0.0.1:8080` it opens a market with simulated traders instead, and a page to trade there.
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from contextlib import AbstractAsyncContextManager, nullcontext
 from pathlib import Path
 from typing import Final
 
@@ -13,12 +14,14 @@ from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReade
 from matchengine.client.server_role import MemberRole, role_of
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import free_addresses
 from matchengine.demo.answer_ledger import AnswerLedger, LedgerLevels, LedgerVerdict, levels_of
 from matchengine.demo.flow import ACCOUNT, OrderFlow
 from matchengine.demo.screen import LADDER_LEVELS, Picture, Screen
 from matchengine.errors import ClusterError
 from matchengine.exchange.types import ExecType
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.web.keys import KeyFile
 
 SYMBOL: Final = "DEMO"
 _TICK: Final = "0.01"
@@ -68,12 +71,26 @@ async def run_demo(
         try:
             await cluster.start()
             async with (
+                _page(cluster, folder),
                 ExchangeClient(cluster.addresses, account=ACCOUNT, name="demo") as client,
                 ExchangeReader(cluster.addresses) as reader,
             ):
                 return await _Demo(cluster, client, reader, screen).run(seconds, seed, rate)
         finally:
             await cluster.stop()
+
+
+def _page(cluster: LocalCluster, folder: Path) -> AbstractAsyncContextManager[None]:
+    """Serve the page during a block, and print its address; nothing without the extra ``web``."""
+    try:
+        from matchengine.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
+        from matchengine.web.server import listen, serving  # noqa: PLC0415 - as above
+    except ModuleNotFoundError:
+        return nullcontext()
+    (address,) = free_addresses(1)
+    listening = listen(address)
+    print(f"watch it at http://{address}/", flush=True)
+    return serving(Settings(cluster.addresses, KeyFile(folder / "keys.json")), listening)
 
 
 class _Demo:

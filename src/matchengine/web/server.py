@@ -1,4 +1,4 @@
-"""Runs the gateway as the main task of a process."""
+"""Runs the gateway as the main task of a process, or beside another one."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import logging
 import signal
 import socket
 import ssl
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final, cast
 
@@ -68,11 +69,10 @@ def certificate_in(folder: str) -> ssl.SSLContext:
     return context
 
 
-async def serve(settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None) -> None:
-    """Answer there until SIGTERM or Ctrl-C, with TLS if there is a certificate."""
+def _server(settings: Settings, certificate: ssl.SSLContext | None) -> _Server:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
-    server = _Server(
+    return _Server(
         uvicorn.Config(
             make_application(WebGateway(settings)),
             loop="none",
@@ -90,6 +90,23 @@ async def serve(settings: Settings, listening: socket.socket, certificate: ssl.S
             timeout_graceful_shutdown=_PATIENCE_S,
         )
     )
+
+
+@contextlib.asynccontextmanager
+async def serving(settings: Settings, listening: socket.socket) -> AsyncIterator[None]:
+    """Answer there while the block runs; signals are left to the caller."""
+    server = _server(settings, None)
+    running = asyncio.create_task(server.serve(sockets=[listening]))
+    try:
+        yield
+    finally:
+        server.should_exit = True
+        await running
+
+
+async def serve(settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None) -> None:
+    """Answer there until SIGTERM or Ctrl-C, with TLS if there is a certificate."""
+    server = _server(settings, certificate)
 
     def stop() -> None:
         server.should_exit = True
