@@ -23,7 +23,7 @@ DENIED, UNAVAILABLE = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAVAIL
 
 #: What each role may call beyond the role before it, on a node of an exchange.
 VIEWER = {
-    "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus"},
+    "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus", "Totals"},
     "matchengine.v1.Feeds": {"Book", "BookByOrder", "Trades", "InstrumentStatus"},
     "matchengine.v1.Machine": {"Query"},
     "matchengine.v1.Cluster": {"Status"},

@@ -19,7 +19,7 @@ from matchengine.cluster.processes import free_addresses
 
 PICTURE = Path(__file__).resolve().parents[2] / "docs" / "page.png"
 #: Half of it before the leader is killed.
-OPEN_MS = 120_000
+OPEN_MS = 60_000
 
 
 async def take(page, output):
@@ -34,7 +34,8 @@ async def take(page, output):
     await page.wait_for_timeout(OPEN_MS / 2)
     await page.fill("[name=quantity]", "40")
     for selector in ("#asks tr:nth-last-child(2)", "#bids tr:nth-child(4)"):
-        await page.locator(selector).dispatch_event("pointerdown")
+        for event in ("pointerdown", "click"):
+            await page.locator(selector).dispatch_event(event)
         await page.click("#send")
         await page.wait_for_timeout(1000)
     await page.screenshot(path=PICTURE, full_page=True)

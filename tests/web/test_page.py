@@ -73,6 +73,16 @@ async def trade_by_hand(page, key):
     await has(page, "#orders", "none")
 
 
+async def see_depth_and_rates(page, client):
+    await page.get_by_role("img", name="no bids, 5 offered up to 101.00").wait_for()
+    assert await page.evaluate("depth.getContext('2d').getImageData(0, 0, depth.width, 99).data.some(Boolean)")
+    await client.market_order("BTCUSD", BUY, "1", cl_ord_id=8)
+    await client.new_order("ACME", SELL, "0", "101.00", cl_ord_id=9)
+    await has(page, "#rates tr", "QUANTITY_ZERO")
+    totals = await page.locator("#rates td:last-child").all_text_contents()
+    assert totals == ["3", "1", "1", "1"], "the order that found nothing to buy is not a reject"
+
+
 async def use(folder, path):
     async with (
         running_market(folder) as (cluster, gateway),
@@ -84,6 +94,7 @@ async def use(folder, path):
         await client.market_order("ACME", BUY, "4", cl_ord_id=2)
         await has(page, "#trades tr", "101.00")
         await has(page, "#candle", "close 101 ")
+        await see_depth_and_rates(page, client)
         await trade_by_hand(page, gateway.key(7))
         assert await page.evaluate("document.documentElement.scrollWidth") == 390
 

@@ -24,7 +24,7 @@ def _to_close(request: Any) -> AccessRole:
 
 _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.MarketData": {
-        _VIEWER: "Depth Quote Instruments InstrumentStatus",
+        _VIEWER: "Depth Quote Instruments InstrumentStatus Totals",
         _TRADER: "Order OpenOrders Account",
         _ADMIN: "Grants GatewaySessions",
     },

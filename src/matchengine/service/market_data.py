@@ -12,7 +12,7 @@ from matchengine.edge.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus
+from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, Reason
 from matchengine.feeds.finished_orders import last_report
 from matchengine.service.accounts import wire_account
 from matchengine.service.checks import require_at_most
@@ -39,6 +39,8 @@ MAX_LEVELS: Final = 1000
 MAX_ORDERS: Final = 1000
 #: A book with so many levels is written in less than half a millisecond.
 _FEW_LEVELS: Final = 100
+#: The engine also counts why accepted orders have ended.  These reasons are not rejects.
+_ENDINGS: Final = frozenset((*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND))
 
 
 class MarketDataService(MarketDataServicer):
@@ -195,6 +197,15 @@ class MarketDataService(MarketDataServicer):
         """The accounts of one trader, or of all."""
         index = await self._node.read_index()
         return pb.GrantsResponse(traders=wire_grants(engine_of(self._node).grants, request.trader), index=index)
+
+    @unary
+    async def Totals(self, _request: pb.TotalsRequest) -> pb.TotalsResponse:
+        """The numbers of orders, trades and rejects so far."""
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        _, orders, trades = engine.totals()
+        rejects = {reason.name: count for reason, count in engine.reasons().items() if reason not in _ENDINGS}
+        return pb.TotalsResponse(orders=orders, trades=trades, rejects=rejects, index=index)
 
     @unary
     async def GatewaySessions(self, _request: pb.GatewaySessionsRequest) -> pb.GatewaySessionsResponse:

@@ -704,6 +704,29 @@ class Instrument(_message.Message):
     delisted: bool
     def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ...) -> None: ...
 
+class TotalsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class TotalsResponse(_message.Message):
+    __slots__ = ("orders", "trades", "rejects", "index")
+    class RejectsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    ORDERS_FIELD_NUMBER: _ClassVar[int]
+    TRADES_FIELD_NUMBER: _ClassVar[int]
+    REJECTS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    orders: int
+    trades: int
+    rejects: _containers.ScalarMap[str, int]
+    index: int
+    def __init__(self, orders: _Optional[int] = ..., trades: _Optional[int] = ..., rejects: _Optional[_Mapping[str, int]] = ..., index: _Optional[int] = ...) -> None: ...
+
 class InstrumentsRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

@@ -511,6 +511,11 @@ class MarketDataStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsResponse.FromString,
                 _registered_method=True)
+        self.Totals = channel.unary_unary(
+                '/matchengine.v1.MarketData/Totals',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.FromString,
+                _registered_method=True)
 
 
 class MarketDataServicer:
@@ -576,6 +581,13 @@ class MarketDataServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Totals(self, request, context):
+        """How many orders, trades and rejects there have been.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MarketDataServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -623,6 +635,11 @@ def add_MarketDataServicer_to_server(servicer, server):
                     servicer.GatewaySessions,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsResponse.SerializeToString,
+            ),
+            'Totals': grpc.unary_unary_rpc_method_handler(
+                    servicer.Totals,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -869,6 +886,33 @@ class MarketData:
             '/matchengine.v1.MarketData/GatewaySessions',
             matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.GatewaySessionsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Totals(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/Totals',
+            matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -1,4 +1,4 @@
-"""The nodes of the cluster for the page: who leads, who led before, and whether all have the same state."""
+"""The nodes of the cluster for the page: who leads and who led, whether all agree, and how much they do."""
 
 from __future__ import annotations
 
@@ -8,10 +8,14 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any, Final
 
+import grpc
+
 from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels, TlsPath
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.client.member_status import ClusterStatus, MemberStatus, look
+from matchengine.v1.exchange_pb2 import TotalsRequest
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: The nodes are asked at most this often, however many pages are open.
 _FRESH_S: Final = 0.8
@@ -33,6 +37,7 @@ class ClusterWatch:
         self._found = ClusterStatus()
         self._hashed = ClusterStatus()
         self._leaders: deque[dict[str, Any]] = deque(maxlen=_MOST_LEADERS)
+        self._totals: dict[str, Any] | None = None
 
     async def close(self) -> None:
         """End the connections."""
@@ -55,6 +60,16 @@ class ClusterWatch:
         leader = self._found.leader
         if leader is not None and (not self._leaders or self._leaders[-1]["term"] < leader.term):
             self._leaders.append({"since": time.time_ns() // 1_000_000, "term": leader.term, "id": leader.id})
+        self._totals = None if leader is None else await self._totals_of(leader)
+
+    async def _totals_of(self, node: MemberStatus) -> dict[str, Any] | None:
+        """The counters from which a page makes rates; None if the node does not tell them."""
+        try:
+            found = await MarketDataStub(self._channels.get(node.address)).Totals(TotalsRequest(), timeout=_PATIENCE_S)
+        except grpc.aio.AioRpcError:
+            return None
+        counts = {"orders": found.orders, "trades": found.trades, "rejects": dict(found.rejects)}
+        return {"time": time.time_ns() // 1_000_000, "term": node.term, **counts}
 
     def _answer(self) -> dict[str, Any]:
         return {
@@ -63,6 +78,7 @@ class ClusterWatch:
             "agree": self._hashed.differing_index == 0,
             "hashIndex": self._hashed.common_index,
             "leaders": list(self._leaders),
+            "totals": self._totals,
         }
 
     def _node(self, node: MemberStatus) -> dict[str, Any]:

@@ -131,3 +131,12 @@ test("the page begins whatever its address names, and takes a price only by a cl
   byId("symbol").onchange();
   assert.equal(price.value, "");
 });
+
+test("rates compare the readings of one leader", async () => {
+  const { showRates } = await import(`${process.env.PAGE}/rates.js`);
+  showRates({ time: 1000, term: 1, orders: 10, trades: 1, rejects: {} });
+  showRates({ time: 3000, term: 1, orders: 30, trades: 2, rejects: { TOO_FAST: 4 } });
+  assert.equal(byId("rates").textContent, "Orders 10 30 Trades 0.5 2 Rejects 2 4 TOO_FAST 2 4");
+  showRates({ time: 4000, term: 2, orders: 30, trades: 2, rejects: {} });
+  assert.equal(byId("rates").textContent, "Orders – 30 Trades – 2 Rejects – 0");
+});

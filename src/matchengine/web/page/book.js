@@ -1,10 +1,13 @@
 // The best levels of the book.  Each event has all of them, so none can be left over from before.
 
-import { byId, drawing, row } from "./dom.js";
+import { painting } from "./canvas.js";
+import { describeDepth, paintDepth } from "./depth.js";
+import { byId, row } from "./dom.js";
 
-export const SHOWN = 12;
-/** The stream that has at least so many. */
-export const STREAM = "depth20@100ms";
+/** Levels of each side in the ladder, and in the curve. */
+const SHOWN = 12;
+export const LEVELS = 20;
+export const STREAM = `depth${LEVELS}@100ms`;
 
 export class Book {
   constructor() {
@@ -15,7 +18,7 @@ export class Book {
     for (const table of Object.values(this.rows)) {
       table.append(...Array.from({ length: SHOWN }, () => row(["\u00a0", "", ""])));
     }
-    this.draw = drawing(() => this.render());
+    this.draw = painting(byId("depth"), (surface) => this.render(surface));
   }
 
   /** Forget the levels, and up to which update they are known. */
@@ -33,12 +36,20 @@ export class Book {
   /** The best levels of a side, each with the total up to it. */
   best(side) {
     let total = 0;
-    const levels = (this.found[side] ?? []).slice(0, SHOWN);
-    return levels.map(([price, quantity]) => ({ price, quantity, total: (total += Number(quantity)) }));
+    return (this.found[side] ?? []).map(([price, quantity]) => {
+      total = Number((total + Number(quantity)).toPrecision(12));
+      return { price, quantity, total };
+    });
   }
 
-  render() {
+  render(surface) {
     const [bids, asks] = [this.best("bids"), this.best("asks")];
+    this.ladder(bids.slice(0, SHOWN), asks.slice(0, SHOWN));
+    paintDepth(surface, bids, asks);
+    byId("depth").setAttribute("aria-label", describeDepth(bids, asks));
+  }
+
+  ladder(bids, asks) {
     const most = Math.max(bids.at(-1)?.total ?? 0, asks.at(-1)?.total ?? 0);
     // The best prices of both sides meet in the middle.
     [...this.rows.bids.rows].forEach((line, place) => this.fill(line, bids[place], most));
@@ -48,7 +59,7 @@ export class Book {
 
   fill(line, level, most) {
     const { price, quantity, total } = level ?? { price: "", quantity: "", total: 0 };
-    const texts = [price || "\u00a0", quantity, total ? String(Number(total.toPrecision(12))) : ""];
+    const texts = [price || "\u00a0", quantity, total ? String(total) : ""];
     texts.forEach((text, place) => {
       const { firstChild } = line.cells[place];
       if (firstChild.data !== text) firstChild.data = text;

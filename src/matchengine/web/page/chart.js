@@ -1,6 +1,7 @@
 // Candles and volumes on a canvas.  Falling candles are filled, so they differ in more than their colour.
 
-import { byId, drawing } from "./dom.js";
+import { painting } from "./canvas.js";
+import { byId } from "./dom.js";
 
 const CANDLE_PX = 9;
 const AXIS_PX = 64;
@@ -16,9 +17,7 @@ export class Chart {
     this.canvas = byId("chart");
     this.begin();
     this.pointed = null;
-    this.draw = drawing(() => this.render());
-    new ResizeObserver(this.draw).observe(this.canvas);
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", this.draw);
+    this.draw = painting(this.canvas, (surface) => this.render(surface));
     this.canvas.addEventListener("pointermove", (event) => this.point(event.offsetX));
     this.canvas.addEventListener("pointerleave", () => this.point(null));
   }
@@ -53,20 +52,14 @@ export class Chart {
     this.draw();
   }
 
-  render() {
-    const { width, height } = this.canvas.getBoundingClientRect();
-    const scale = devicePixelRatio;
-    this.canvas.width = width * scale;
-    this.canvas.height = height * scale;
-    const context = this.canvas.getContext("2d");
-    context.scale(scale, scale);
-    const shown = this.candles.slice(-Math.max(1, Math.floor((width - AXIS_PX) / CANDLE_PX)));
+  render(surface) {
+    const shown = this.candles.slice(-Math.max(1, Math.floor((surface.width - AXIS_PX) / CANDLE_PX)));
     byId("chart-empty").hidden = !this.isKnown || shown.length > 0;
     if (!shown.length) {
       byId("candle").textContent = "";
       return;
     }
-    const frame = new Frame(this.canvas, context, shown, width, height);
+    const frame = new Frame(surface, shown);
     frame.axes();
     shown.forEach((candle, place) => frame.candle(candle, place));
     const pointed = this.pointed === null ? shown.length - 1 : Math.floor((this.pointed - frame.left) / CANDLE_PX);
@@ -83,7 +76,7 @@ function describe([start, open, high, low, close, volume]) {
 
 /** One picture: its scales and colours. */
 class Frame {
-  constructor(canvas, context, candles, width, height) {
+  constructor({ context, width, height, colour }, candles) {
     this.context = context;
     this.candles = candles;
     this.right = width - AXIS_PX;
@@ -94,9 +87,7 @@ class Frame {
     this.low = Math.min(...candles.map((candle) => candle[LOW]));
     this.high = Math.max(...candles.map((candle) => candle[HIGH]));
     this.volume = Math.max(...candles.map((candle) => candle[VOLUME])) || 1;
-    const style = getComputedStyle(canvas);
-    this.colour = (name) => style.getPropertyValue(`--${name}`);
-    context.font = `12px ${style.fontFamily}`;
+    this.colour = colour;
   }
 
   y(price) {

@@ -2,6 +2,7 @@
 
 import { get } from "./api.js";
 import { byId, row, timeOf } from "./dom.js";
+import { showRates } from "./rates.js";
 
 const PAUSE_MS = 1000;
 const LEADERS = 8;
@@ -12,6 +13,7 @@ export async function watchCluster() {
       render(await get("/cluster"));
     } catch {
       byId("health").textContent = "The gateway does not answer.";
+      showRates(null);
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     // A page in the background sends no requests.
@@ -21,7 +23,8 @@ export async function watchCluster() {
   }
 }
 
-function render({ nodes, mayFail, agree, hashIndex, leaders }) {
+function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {
+  showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");
   byId("health").textContent = leader
     ? `${mayFail} more ${mayFail === 1 ? "node" : "nodes"} may fail.`

@@ -58,6 +58,7 @@ function takePrice() {
 function setTheme(theme) {
   document.documentElement.style.colorScheme = theme;
   market.chart.draw();
+  market.book.draw();
 }
 
 function press(event) {

@@ -1,7 +1,7 @@
 // The market that is shown: its streams, and what they change.
 
 import { SilenceError, Socket, get } from "./api.js";
-import { Book, SHOWN, STREAM } from "./book.js";
+import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, row, timeOf } from "./dom.js";
 
@@ -71,7 +71,7 @@ export class Market {
     try {
       const [trades, book, candles] = await Promise.all([
         get("/api/v3/trades", { symbol, limit: TRADES }),
-        get("/api/v3/depth", { symbol, limit: SHOWN }),
+        get("/api/v3/depth", { symbol, limit: LEVELS }),
         get("/api/v3/klines", { symbol, interval, limit: MOST }),
       ]);
       if (socket !== this.socket.socket) return;
