@@ -11,6 +11,7 @@ from matchengine.web import connection
 from matchengine.web.api_errors import ApiError
 from matchengine.web.connection import Backlog, Room, WebConnection, parse_request
 from matchengine.web.keys import KeyFile, issue_key
+from matchengine.web.limits import RequestLimiter, WebLimits
 from matchengine.web.request_connection import RequestConnection, texts_of
 from matchengine.web.shared_feed import SharedFeed
 from matchengine.web.signatures import payloads_of, sign
@@ -18,6 +19,8 @@ from matchengine.web.signatures import payloads_of, sign
 
 class Socket:
     """Takes ``room`` texts, and then no more."""
+
+    client = ("127.0.0.1", 1)
 
     def __init__(self, room):
         self.sent, self.closed = [], None
@@ -165,7 +168,9 @@ async def subscribing(folder, feed):
     values = {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
     values["signature"] = sign(key.secret, payloads_of(values)[0])
     settings = SimpleNamespace(keys=KeyFile(folder / "keys"))
-    gateway = SimpleNamespace(settings=settings, accounts={7: feed}, backlog=Backlog())
+    gateway = SimpleNamespace(
+        settings=settings, accounts={7: feed}, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
+    )
     client = RequestConnection(Socket(room=1), gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})
     await client.received(request)

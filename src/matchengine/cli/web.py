@@ -15,6 +15,7 @@ from matchengine.client.leader_finder import parse_addresses
 from matchengine.config import check_address, is_loopback
 from matchengine.printable import json_line
 from matchengine.web.keys import KeyFile, issue_key, read_keys
+from matchengine.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
 
 app = App(name="web", help="Serve REST, WebSocket and a page.", result_action="return_value")
 
@@ -37,6 +38,9 @@ def web(
     tls: Tls = "",
     https: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
+    max_client_weight: Annotated[int, whole(0, 1_000_000)] = DEFAULT_LIMITS.max_client_weight,
+    max_requests: Annotated[int, whole(CLIENT_SHARE, 100_000)] = DEFAULT_LIMITS.max_requests,
+    max_client_connections: Annotated[int, whole(1, 1000)] = DEFAULT_LIMITS.max_client_connections,
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
@@ -56,6 +60,12 @@ def web(
         Folder with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure
         Listen beyond the loopback interface without `--https`.
+    max_client_weight
+        Weight of the requests of one account or address in a second; 0 for no limit. An order weighs 1.
+    max_requests
+        Requests under way. Clients without a key have half of them together, and one client has an eighth.
+    max_client_connections
+        Connections from one address.
     log
         Form of the log on stderr: `text`, or `json` for programs.
     log_level
@@ -75,7 +85,8 @@ def web(
     certificate = certificate_in(https) if https else None
     log_to_stderr(log_level, log)
     read_keys(keys)
-    run(serve(Settings(nodes, KeyFile(keys), tls, quote), listen(address), certificate))
+    limits = WebLimits(max_client_weight, max_requests, max_client_connections)
+    run(serve(Settings(nodes, KeyFile(keys), tls, quote, limits), listen(address), certificate))
     return Exit.OK
 
 

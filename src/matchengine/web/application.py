@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import AsyncIterator, Callable
+from http import HTTPStatus
 from typing import Any, Final
 
 import msgspec
@@ -16,6 +17,7 @@ from starlette.websockets import WebSocket
 from matchengine.web.call import Call
 from matchengine.web.connection import Room
 from matchengine.web.gateway import WebGateway
+from matchengine.web.limits import client_at
 from matchengine.web.market_streams import MarketStreams
 from matchengine.web.operations import OPERATIONS, ApiOperation
 from matchengine.web.outcome import outcome_of
@@ -33,7 +35,8 @@ _LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/al
 
 
 def _json(body: object, status: int = 200) -> Response:
-    return Response(msgspec.json.encode(body), status, media_type="application/json")
+    headers = {"Retry-After": "1"} if status == HTTPStatus.TOO_MANY_REQUESTS else None
+    return Response(msgspec.json.encode(body), status, headers, media_type="application/json")
 
 
 def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request], Any]:
@@ -43,8 +46,8 @@ def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request
         if operation.is_signed:
             key = request.headers.get("x-mbx-apikey", "")
             signed = [unsigned(query) + unsigned(body)]
-            return await operation.handle(gateway, signed_call(gateway.settings.keys, key, signed, values))
-        return await operation.handle(gateway, Call(Parameters(values)))
+            return await operation.answer(gateway, signed_call(gateway.settings.keys, key, signed, values))
+        return await operation.answer(gateway, Call(Parameters(values), client=client_at(request.client)))
 
     async def answer(request: Request) -> Response:
         try:
@@ -109,8 +112,13 @@ def make_application(gateway: WebGateway) -> Starlette:
         finally:
             await gateway.close()
 
-    async def cluster(_request: Request) -> Response:
-        status, body = await outcome_of(gateway.cluster.status())
+    async def nodes(client: str) -> dict[str, Any]:
+        # All pages wait for the same look at the nodes, so they take no places of requests.
+        await gateway.limiter.charge(client, 1)
+        return await gateway.cluster.status()
+
+    async def cluster(request: Request) -> Response:
+        status, body = await outcome_of(nodes(client_at(request.client)))
         return _json(body, status)
 
     methods = [

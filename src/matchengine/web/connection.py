@@ -11,6 +11,7 @@ import msgspec
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from matchengine.web.api_errors import ApiError
+from matchengine.web.limits import client_at
 
 #: Events that wait for one client.  All clients that wait for an event share its text.
 _MOST_WAITING: Final = 1000
@@ -47,6 +48,7 @@ class WebConnection(ABC):
 
     def __init__(self, socket: WebSocket, backlog: Backlog) -> None:
         self._socket = socket
+        self._client = client_at(socket.client)
         self._backlog = backlog
         self._waiting: asyncio.Queue[str] = asyncio.Queue(_MOST_WAITING)
         #: In the texts that wait, and in the one that the client is taking.

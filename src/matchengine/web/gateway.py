@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
 
 from matchengine.client.channel_pool import TlsPath
 from matchengine.client.exchange import ExchangeReader
@@ -14,6 +14,7 @@ from matchengine.web.api_errors import BAD_SYMBOL, ApiError
 from matchengine.web.cluster_watch import ClusterWatch
 from matchengine.web.connection import Backlog
 from matchengine.web.keys import KeyFile
+from matchengine.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.web.market_feeds import BookFeed, TradeFeed
 from matchengine.web.markets import Market, market_of
 from matchengine.web.order_session import OrderSession
@@ -23,8 +24,11 @@ from matchengine.web.shared_feed import SharedFeeds
 _MOST_FEEDS: Final = 256
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0
-#: Reads of one request that run at the same time.
-_AT_ONCE: Final = 32
+#: Markets that are read at the same time for one request about several, and for all such requests.
+_AT_ONCE: Final = 8
+_AT_ONCE_FOR_ALL: Final = 32
+
+T = TypeVar("T")
 
 
 class Settings(NamedTuple):
@@ -34,6 +38,7 @@ class Settings(NamedTuple):
     keys: KeyFile
     tls: TlsPath = ""
     quote: str = "USD"
+    limits: WebLimits = DEFAULT_LIMITS
 
 
 class WebGateway:
@@ -48,6 +53,8 @@ class WebGateway:
         self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
         self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
         self.backlog = Backlog()
+        self.limiter = RequestLimiter(settings.limits)
+        self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._markets: dict[str, Market] = {}
         self._looked_s = -_LOOK_AGAIN_S
 
@@ -94,13 +101,21 @@ class WebGateway:
 
     async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
         """Phase and rules of each market."""
-        limit = asyncio.Semaphore(_AT_ONCE)
+        return await self.read_each(markets, self.reader.instrument_status)
 
-        async def read(market: Market) -> pb.InstrumentStatusResponse:
-            async with limit:
-                return await self.reader.instrument_status(market.symbol)
+    async def read_each(self, markets: Sequence[Market], read: Callable[[str], Awaitable[T]]) -> list[T]:
+        """``read(symbol)`` of each market, a few at a time.  A request about one market does not wait for others."""
+        if len(markets) == 1:
+            return [await read(markets[0].symbol)]
 
-        return list(await asyncio.gather(*map(read, markets)))
+        async def in_turn(market: Market) -> T:
+            async with self._reading:
+                return await read(market.symbol)
+
+        found: list[T] = []
+        for start in range(0, len(markets), _AT_ONCE):
+            found += await asyncio.gather(*map(in_turn, markets[start : start + _AT_ONCE]))
+        return found
 
 
 def _find_any_case(markets: Mapping[str, Market], name: str) -> Market | None:

@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections.abc import Callable
 from typing import Any, Final, cast
 
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 from uvicorn.server import ServerState
 
 from matchengine.security.handshakes import Handshakes
+from matchengine.web.limits import client_at
+from matchengine.web.socket_protocol import SocketProtocol
 
 #: Connections; further ones are answered with status 503.
 MOST_CONNECTIONS: Final = 1000
@@ -22,13 +25,24 @@ REQUEST_S: Final = 10.0
 
 
 class HttpConnection(H11Protocol):
-    """Ends if its client does not ask for anything, or begins a request and does not finish it."""
+    """Ends if its client does not ask for anything, or begins a request and does not finish it.
+
+    It ends at once if the client has ``max_client_connections`` others, WebSockets included.
+    """
+
+    def __init__(self, max_client_connections: int, **settings: Any) -> None:
+        super().__init__(**settings)
+        self._max_client_connections = max_client_connections
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         """See :class:`asyncio.Protocol`."""
         super().connection_made(transport)
         self._before = self._finished()
         self._looking = self.loop.call_later(REQUEST_S, self._look)
+        client = client_at(self.client)
+        connections = cast("set[HttpConnection | SocketProtocol]", self.connections)
+        if sum(client_at(each.client) == client for each in connections) > self._max_client_connections:
+            transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         """See :class:`asyncio.Protocol`."""
@@ -57,7 +71,8 @@ class HttpConnection(H11Protocol):
 class HttpsConnections:
     """Makes connections that begin with a TLS handshake, where uvicorn expects the class of its connections."""
 
-    def __init__(self, context: ssl.SSLContext) -> None:
+    def __init__(self, context: ssl.SSLContext, connection: Callable[..., HttpConnection]) -> None:
+        self._connection = connection
         self._context = context
         self._handshakes: Handshakes | None = None
 
@@ -66,7 +81,7 @@ class HttpsConnections:
         if self._handshakes is None:
             self._handshakes = Handshakes(
                 lambda: self._context,
-                lambda: HttpConnection(server_state=server_state, **settings),
+                lambda: self._connection(server_state=server_state, **settings),
                 lambda: MOST_CONNECTIONS - len(server_state.connections),
             )
         return self._handshakes()

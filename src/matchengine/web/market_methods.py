@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -35,23 +34,29 @@ async def server_time(_gateway: WebGateway, _call: Call) -> dict[str, int]:
     return {"serverTime": now_ms()}
 
 
-async def _chosen(gateway: WebGateway, parameters: Parameters) -> tuple[list[Market], bool]:
-    """The markets that are asked for, and whether it is a single one by name."""
-    if parameters.has("symbol"):
-        return [await gateway.market(parameters.text("symbol"))], True
-    if parameters.has("symbols"):
-        try:
-            names = msgspec.json.decode(parameters.text("symbols"), type=list[str])
-        except msgspec.DecodeError:
-            raise missing("symbols") from None
-        return [await gateway.market(name) for name in names[:_MOST_ROWS]], False
-    return list((await gateway.markets()).values()), False
+async def _chosen(gateway: WebGateway, call: Call) -> tuple[list[Market], bool]:
+    """The markets that are asked for, and whether it is a single one by name.  Each of several has a weight."""
+    if call.parameters.has("symbol"):
+        return [await gateway.market(call.parameters.text("symbol"))], True
+    chosen = await _several(gateway, call.parameters)
+    await gateway.limiter.charge(call.client, len(chosen))
+    return chosen, False
+
+
+async def _several(gateway: WebGateway, parameters: Parameters) -> list[Market]:
+    if not parameters.has("symbols"):
+        return list((await gateway.markets()).values())
+    try:
+        names = msgspec.json.decode(parameters.text("symbols"), type=list[str])
+    except msgspec.DecodeError:
+        raise missing("symbols") from None
+    return [await gateway.market(name) for name in names[:_MOST_ROWS]]
 
 
 async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The markets and their rules."""
     await gateway.markets()  # an instrument may have got another tick or lot size
-    chosen, _ = await _chosen(gateway, call.parameters)
+    chosen, _ = await _chosen(gateway, call)
     statuses = await gateway.statuses(chosen)
     return markets.exchange_info(zip(chosen, statuses, strict=True), now_ms())
 
@@ -119,14 +124,14 @@ async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def day(gateway: WebGateway, call: Call) -> Any:
     """The last 24 hours of one market, or of several."""
-    chosen, is_single = await _chosen(gateway, call.parameters)
+    chosen, is_single = await _chosen(gateway, call)
     rows = [await (await _traded(gateway, market.symbol)).day() for market in chosen]
     return rows[0] if is_single else rows
 
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:
     """The price of the last trade."""
-    chosen, is_single = await _chosen(gateway, call.parameters)
+    chosen, is_single = await _chosen(gateway, call)
     statuses = await gateway.statuses(chosen)
     rows = [{"symbol": m.symbol, "price": s.last_price or "0"} for m, s in zip(chosen, statuses, strict=True)]
     return rows[0] if is_single else rows
@@ -134,8 +139,8 @@ async def last_price(gateway: WebGateway, call: Call) -> Any:
 
 async def best_prices(gateway: WebGateway, call: Call) -> Any:
     """The best prices of the books."""
-    chosen, is_single = await _chosen(gateway, call.parameters)
-    books = await asyncio.gather(*(gateway.reader.depth(market.symbol, 1) for market in chosen))
+    chosen, is_single = await _chosen(gateway, call)
+    books = await gateway.read_each(chosen, lambda symbol: gateway.reader.depth(symbol, 1))
     rows = [
         answers.best_prices(market.symbol, answers.pairs(found.bids), answers.pairs(found.asks))
         for market, found in zip(chosen, books, strict=True)

@@ -47,7 +47,9 @@ class MarketStreams(WebConnection):
         except (ApiError, MatchEngineError) as error:
             if _may_pass(error):
                 # Clients do not ask again for the streams of an address, but they connect again.
-                await self._socket.close(TRY_LATER, "the cluster does not answer")
+                await self._socket.close(
+                    TRY_LATER, error.text if isinstance(error, ApiError) else "the cluster does not answer"
+                )
                 return
             self._tell_error(error, None)
         await super()._receive()
@@ -95,13 +97,14 @@ class MarketStreams(WebConnection):
     async def _subscribe_all(self, names: Sequence[str]) -> None:
         """Subscribe to all streams that there are, and raise the error of the first that there is not."""
         wrong: ApiError | RefusedError | None = None
-        for name in names:
-            try:
-                await self._subscribe(name)
-            except (ApiError, RefusedError) as error:
-                if _may_pass(error):
-                    raise
-                wrong = wrong or error
+        async with self._gateway.limiter.admitted(self._client, len(names)):
+            for name in names:
+                try:
+                    await self._subscribe(name)
+                except (ApiError, RefusedError) as error:
+                    if _may_pass(error):
+                        raise
+                    wrong = wrong or error
         if wrong is not None:
             raise wrong
 
@@ -134,5 +137,5 @@ class MarketStreams(WebConnection):
 def _may_pass(error: ApiError | MatchEngineError) -> bool:
     """Whether the same request may succeed later."""
     if isinstance(error, ApiError):
-        return error.status == HTTPStatus.SERVICE_UNAVAILABLE
+        return error.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
     return not isinstance(error, RefusedError)

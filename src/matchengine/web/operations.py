@@ -10,6 +10,9 @@ from matchengine.web import order_methods as order
 from matchengine.web.call import Call
 from matchengine.web.gateway import WebGateway
 
+#: The weight of a method that answers with up to 1,000 rows.
+_LIST: Final = 5
+
 
 class ApiOperation(NamedTuple):
     """``path`` is below ``/api/v3/``; ``name`` is that of requests by WebSocket, or empty."""
@@ -19,18 +22,24 @@ class ApiOperation(NamedTuple):
     name: str
     handle: Callable[[WebGateway, Call], Awaitable[Any]]
     is_signed: bool = False
+    weight: int = 1
+
+    async def answer(self, gateway: WebGateway, call: Call) -> Any:
+        """Handle a call, if the limits admit it."""
+        async with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
+            return await self.handle(gateway, call)
 
 
 OPERATIONS: Final = (
     ApiOperation("GET", "ping", "ping", market.ping),
     ApiOperation("GET", "time", "time", market.server_time),
     ApiOperation("GET", "exchangeInfo", "exchangeInfo", market.exchange_info),
-    ApiOperation("GET", "depth", "depth", market.depth),
-    ApiOperation("GET", "trades", "trades.recent", market.trades),
-    ApiOperation("GET", "historicalTrades", "trades.historical", market.trades),
-    ApiOperation("GET", "aggTrades", "trades.aggregate", market.aggregate_trades),
-    ApiOperation("GET", "klines", "klines", market.candles),
-    ApiOperation("GET", "uiKlines", "uiKlines", market.candles),
+    ApiOperation("GET", "depth", "depth", market.depth, weight=_LIST),
+    ApiOperation("GET", "trades", "trades.recent", market.trades, weight=_LIST),
+    ApiOperation("GET", "historicalTrades", "trades.historical", market.trades, weight=_LIST),
+    ApiOperation("GET", "aggTrades", "trades.aggregate", market.aggregate_trades, weight=_LIST),
+    ApiOperation("GET", "klines", "klines", market.candles, weight=_LIST),
+    ApiOperation("GET", "uiKlines", "uiKlines", market.candles, weight=_LIST),
     ApiOperation("GET", "avgPrice", "avgPrice", market.average_price),
     ApiOperation("GET", "ticker/24hr", "ticker.24hr", market.day),
     ApiOperation("GET", "ticker/price", "ticker.price", market.last_price),
@@ -41,9 +50,9 @@ OPERATIONS: Final = (
     ApiOperation("DELETE", "order", "order.cancel", order.cancel, is_signed=True),
     ApiOperation("POST", "order/cancelReplace", "order.cancelReplace", order.cancel_and_place, is_signed=True),
     ApiOperation("PUT", "order/amend/keepPriority", "order.amend.keepPriority", order.amend, is_signed=True),
-    ApiOperation("GET", "openOrders", "openOrders.status", order.open_orders, is_signed=True),
+    ApiOperation("GET", "openOrders", "openOrders.status", order.open_orders, is_signed=True, weight=_LIST),
     ApiOperation("DELETE", "openOrders", "openOrders.cancelAll", order.cancel_all, is_signed=True),
-    ApiOperation("GET", "allOrders", "allOrders", order.all_orders, is_signed=True),
-    ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True),
+    ApiOperation("GET", "allOrders", "allOrders", order.all_orders, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True, weight=_LIST),
     ApiOperation("GET", "account", "account.status", order.account, is_signed=True),
 )

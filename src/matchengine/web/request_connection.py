@@ -66,15 +66,17 @@ class RequestConnection(WebConnection):
         if not isinstance(values, dict):
             raise ApiError(-1000, "Invalid request: params is not an object.")
         if method == "userDataStream.subscribe.signature":
-            return await self._follow(self._signed(values).account)
+            call = self._signed(values)
+            async with self._gateway.limiter.admitted(call.client, 1, is_signed=True):
+                return await self._follow(call.account)
         if method == "userDataStream.unsubscribe":
             self._unfollow(values.get("subscriptionId"))
             return {}
         operation = _OPERATIONS.get(method)
         if operation is None:
             raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
-        call = self._signed(values) if operation.is_signed else Call(Parameters(texts_of(values)))
-        return await operation.handle(self._gateway, call)
+        call = self._signed(values) if operation.is_signed else Call(Parameters(texts_of(values)), client=self._client)
+        return await operation.answer(self._gateway, call)
 
     def _signed(self, values: Mapping[str, Any]) -> Call:
         texts = texts_of(values)

@@ -9,6 +9,7 @@ import signal
 import socket
 import ssl
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
@@ -72,11 +73,14 @@ def certificate_in(folder: str) -> ssl.SSLContext:
 def _server(settings: Settings, certificate: ssl.SSLContext | None) -> _Server:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
+    connection = partial(HttpConnection, settings.limits.max_client_connections)
     return _Server(
         uvicorn.Config(
             make_application(WebGateway(settings)),
             loop="none",
-            http=cast("type[asyncio.Protocol]", HttpsConnections(certificate) if certificate else HttpConnection),
+            http=cast(
+                "type[asyncio.Protocol]", HttpsConnections(certificate, connection) if certificate else connection
+            ),
             ws=SocketProtocol,
             ws_max_size=_MAX_MESSAGE_BYTES,
             ws_per_message_deflate=False,

@@ -20,4 +20,4 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
         raise ApiError(-2014, "API-key format invalid.", 401)
     parameters = Parameters(values)
     account = authenticate(keys.find(key), payloads, parameters, now_ms())
-    return Call(parameters, account, asyncio.get_running_loop().time() + TIMEOUT_S)
+    return Call(parameters, account, asyncio.get_running_loop().time() + TIMEOUT_S, f"account {account}")
