@@ -147,10 +147,8 @@ def test_a_websocket_that_is_dropped_ends_although_its_client_does_not_read(tmp_
             with socket.create_connection(place) as client:
                 client.sendall(UPGRADE)
                 listener = await made.get()
-                listener.push("x" * 2**24)  # more than the system keeps for a connection
-                for _ in range(9):
-                    await asyncio.sleep(0)
-                assert listener._characters == 2**24, "what the client has not taken waits"
+                listener.push(bytes(2**24), is_urgent=True)  # more than the system keeps for a connection
+                assert listener._backlog._total, "what the client has not taken waits"
                 listener.drop()
                 await ended.wait()
 

@@ -6,41 +6,58 @@ import time
 from types import SimpleNamespace
 
 import pytest
+from websockets.frames import Frame, Opcode
+from websockets.protocol import Protocol, Side
 
 from matchengine.web import connection
 from matchengine.web.api_errors import ApiError
 from matchengine.web.connection import Backlog, Room, WebConnection, parse_request
+from matchengine.web.frames import text_frame
 from matchengine.web.keys import KeyFile, issue_key
 from matchengine.web.limits import RequestLimiter, WebLimits
 from matchengine.web.request_connection import RequestConnection, texts_of
 from matchengine.web.shared_feed import SharedFeed
 from matchengine.web.signatures import payloads_of, sign
+from matchengine.web.socket_protocol import OUTLET
 
 
 class Socket:
-    """Takes ``room`` texts, and then no more."""
+    """A WebSocket and its protocol.  Takes ``room`` writes, and then no more."""
 
     client = ("127.0.0.1", 1)
+    unsent_bytes = 0
 
     def __init__(self, room):
-        self.sent, self.closed = [], None
-        self._room = asyncio.Semaphore(room)
+        self.scope = {"extensions": {OUTLET: {"protocol": self}}}
+        self.sent, self.closed, self.room = [], None, room
         self.gone = asyncio.Event()
 
     async def accept(self):
         pass
 
-    async def send_text(self, text):
-        await self._room.acquire()
-        self.sent.append(text)
+    def write(self, frames):
+        self.sent.append(frames)
+        if len(self.sent) > self.room:
+            self.unsent_bytes += sum(map(len, frames))
 
-    async def iter_text(self):
+    async def receive(self):
         await self.gone.wait()
-        for text in ():
-            yield text
+        return {"type": "websocket.disconnect"}
 
     async def close(self, code, reason):
         self.closed = (code, reason)
+
+    def abort(self):
+        self.gone.set()
+
+
+def answers_to(client):
+    """The messages for a client since the last call."""
+    client.flush()
+    reader = Protocol(Side.CLIENT)
+    while client._socket.sent:
+        reader.receive_data(b"".join(client._socket.sent.pop(0)))
+    return [json.loads(frame.data) for frame in reader.events_received()]
 
 
 class Listener(WebConnection):
@@ -53,71 +70,42 @@ class Listener(WebConnection):
         self.has_left = True
 
 
-def test_a_client_that_does_not_read_is_dropped(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_WAITING", 3)
-
-    async def use():
-        socket = Socket(room=2)
-        listener = Listener(socket, Backlog())
-        serving = asyncio.create_task(listener.serve())
-        for number in range(6):
-            listener.push(str(number))
-            for _ in range(3):
-                await asyncio.sleep(0)
-        assert not serving.done(), "two are sent, one is on its way, three wait"
-        listener.push("7")
-        await asyncio.wait_for(serving, 10)
-        assert (socket.sent, socket.closed, listener.has_left) == (["0", "1"], (1008, "too slow"), True)
-
-    asyncio.run(use())
+@pytest.mark.parametrize("size", [0, 125, 126, 65_535, 65_536])
+def test_frames_are_those_of_the_standard(size):
+    assert text_frame(b"x" * size) == Frame(Opcode.TEXT, b"x" * size).serialize(mask=False)
 
 
 def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_CHARACTERS", 10)
+    monkeypatch.setattr(connection, "_MOST_BYTES", 10)
 
     async def use():
         socket = Socket(room=2)
         listener = Listener(socket, Backlog())
         serving = asyncio.create_task(listener.serve())
         for _ in range(4):
-            listener.push("12345")
-            for _ in range(3):
-                await asyncio.sleep(0)
-        assert not serving.done(), "two are sent, one is on its way, one waits"
-        listener.push("1")
+            listener.push(b"12345", is_urgent=True)
+        assert not socket.gone.is_set(), "two are sent, one is on its way, one waits"
+        listener.push(b"1")
         await asyncio.wait_for(serving, 10)
-        assert socket.closed == (1008, "too slow")
+        assert (len(socket.sent), listener.has_left) == (3, True)
 
     asyncio.run(use())
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MOST_FOR_ALL", 20)
+    backlog, sockets = Backlog(), [Socket(room=0), Socket(room=0), Socket(room=9)]
+    slow, slower, quick = (Listener(socket, backlog) for socket in sockets)
 
-    async def use():
-        backlog, sockets = Backlog(), [Socket(room=0), Socket(room=0), Socket(room=9)]
-        slow, slower, quick = listeners = [Listener(socket, backlog) for socket in sockets]
-        serving = [asyncio.create_task(listener.serve()) for listener in listeners]
-        slow.push("123456789")
-        slower.push("1234567890")
-        for _ in range(9):
-            quick.push("1")
-            for _ in range(3):
-                await asyncio.sleep(0)
-        assert not any(task.done() for task in serving), "what was sent does not wait"
-        slow.push("12")  # more for this one than for any other
-        await asyncio.wait_for(serving[0], 10)
-        slow.push("1" * 20)
-        slower.push("1234567890")
-        for _ in range(9):
-            await asyncio.sleep(0)
-        assert not serving[1].done(), "nothing waits for the client that was dropped"
-        slower.push("1")
-        await asyncio.wait_for(serving[1], 10)
-        assert [socket.closed for socket in sockets] == [(1008, "too slow"), (1008, "too slow"), None]
-        serving[2].cancel()
+    def dropped_after(*pushes):
+        for listener, size in pushes:
+            listener.push(bytes(size), is_urgent=True)
+        return [place for place, socket in enumerate(sockets) if socket.gone.is_set()]
 
-    asyncio.run(use())
+    assert dropped_after((slow, 5), (slower, 14), (quick, 9)) == [], "what was sent does not wait"
+    assert dropped_after((slow, 2)) == [1]
+    assert dropped_after((slower, 20), (slow, 13)) == [1], "nothing waits for the client that was dropped"
+    assert dropped_after((slow, 1)) == [0, 1]
 
 
 def test_a_client_that_has_gone_is_forgotten():
@@ -171,7 +159,7 @@ async def subscribing(folder, feed):
     gateway = SimpleNamespace(
         settings=settings, accounts={7: feed}, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
     )
-    client = RequestConnection(Socket(room=1), gateway)
+    client = RequestConnection(Socket(room=9), gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})
     await client.received(request)
     await asyncio.sleep(0)
@@ -181,7 +169,7 @@ async def subscribing(folder, feed):
 async def finish(client):
     """Wait until all requests of a client are answered; returns the answers."""
     await asyncio.wait_for(asyncio.gather(*client._tasks), 10)
-    return [json.loads(client._waiting.get_nowait()) for _ in range(client._waiting.qsize())]
+    return answers_to(client)
 
 
 @pytest.mark.parametrize(("has_left", "streams"), [(False, ["events"]), (True, [])])
@@ -207,7 +195,7 @@ def test_a_client_subscribes_to_an_account_once(tmp_path):
         answers = await finish(client)
         assert [answer.get("error", {}).get("code") for answer in answers] == [None, -2035]
         feed.publish("events", dict, e="x")
-        assert client._waiting.qsize() == 1
+        assert len(answers_to(client)) == 1
 
     asyncio.run(use())
 

@@ -26,7 +26,7 @@ def trade(number, time_ms=START_MS, price="100"):
 def followed(feed, stream):
     """The events of a stream, as they come."""
     events = []
-    feed.subscribe(stream, lambda text: events.append(json.loads(text)))
+    feed.subscribe(stream, lambda told: events.extend(map(json.loads, told.texts)))
     return events
 
 

@@ -5,7 +5,8 @@ import json
 from pathlib import Path
 from types import SimpleNamespace
 
-from test_connection import Socket
+from test_connection import Socket, answers_to
+from test_market_feeds import turns
 
 from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
@@ -53,14 +54,6 @@ def streams_of(gateway, *names, is_combined=False):
     return MarketStreams(Socket(room=99), gateway, names, is_combined=is_combined)
 
 
-def answers_to(client):
-    """What waits for the client."""
-    found = []
-    while not client._waiting.empty():
-        found.append(json.loads(client._waiting.get_nowait()))
-    return found
-
-
 async def ask(client, method, *names):
     await client.received(json.dumps({"id": 1, "method": method, "params": names}))
 
@@ -104,5 +97,23 @@ def test_symbols_may_differ_in_the_case_only():
         gateway = gateway_of("acme", "ACME", "BTCUSD")
         found = [(await gateway.market_of_stream(name)).symbol for name in ("acme", "ACME", "btcusd")]
         assert found == ["acme", "ACME", "BTCUSD"]
+
+    asyncio.run(use())
+
+
+def test_clients_share_frames_and_get_one_write_for_many_events():
+    async def use():
+        gateway = gateway_of("ACME")
+        clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
+        for client in clients:
+            await ask(client, "SUBSCRIBE", "acme@trade")
+            answers_to(client)
+        gateway.trades["ACME"].publish_all("trade", [1, 2])
+        gateway.trades["ACME"].publish("trade", int, 3)
+        await turns()
+        (first,), (second,), _ = (client._socket.sent for client in clients)
+        assert first[0] is second[0]
+        assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
+        assert answers_to(clients[2]) == [1, 2, 3]
 
     asyncio.run(use())

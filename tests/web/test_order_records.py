@@ -110,7 +110,7 @@ def test_each_event_has_the_order_as_it_was_then():
 
     async def use():
         feed = AccountFeed(Reader([report("0"), fill("6", "4", "4"), fill("0", "10", "6")]))
-        feed.subscribe(EVENTS, lambda text: told.append(json.loads(text)))
+        feed.subscribe(EVENTS, lambda events: told.extend(map(json.loads, events.texts)))
         await feed.follow()
         assert feed.sequence == 3
 

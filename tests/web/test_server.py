@@ -1,11 +1,18 @@
-"""The socket at which the gateway listens."""
+"""The socket at which the gateway listens, and a client there that reads late."""
 
+import asyncio
+import json
 import socket
 
 import pytest
+from websockets.asyncio.client import connect
 
+from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
-from matchengine.web.server import listen
+from matchengine.web.gateway import Settings
+from matchengine.web.keys import KeyFile
+from matchengine.web.request_connection import RequestConnection
+from matchengine.web.server import listen, serving
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="only Linux has it")
@@ -14,3 +21,25 @@ def test_the_system_ends_connections_that_take_nothing():
         accepted, _ = listening.accept()
         with accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 30_000
+
+
+@pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
+def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch, runner):
+    async def flood(client, _text):
+        while not client._waiting:
+            client.tell({"filling": "x" * 100_000})
+        client.tell({})
+
+    async def use():
+        (address,) = free_addresses(1)
+        async with (
+            serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)),
+            connect(f"ws://{address}/ws-api/v3") as client,
+            asyncio.timeout(60),
+        ):
+            await client.send("")
+            while json.loads(await client.recv()):
+                pass
+
+    monkeypatch.setattr(RequestConnection, "received", flood)
+    runner(use())

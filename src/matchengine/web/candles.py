@@ -104,7 +104,7 @@ class Candles:
         self._hours: deque[Candle] = deque(maxlen=_HOURS)
 
     def add(self, time_ms: int, trade: Candle) -> None:
-        """Add the next trade."""
+        """Add the next trade, or several of one second."""
         for series, length in ((self._seconds, SECOND_MS), (self._minutes, _MINUTE_MS), (self._hours, _HOUR_MS)):
             start = time_ms // length * length
             if series and series[-1].start_ms >= start:

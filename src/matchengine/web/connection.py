@@ -1,4 +1,4 @@
-"""A WebSocket: what is to be sent waits in a bounded queue, and a client that does not read is dropped."""
+"""A WebSocket: events are gathered and written together, and a client that does not read is dropped."""
 
 from __future__ import annotations
 
@@ -11,15 +11,17 @@ import msgspec
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from matchengine.web.api_errors import ApiError
+from matchengine.web.frames import text_frame
 from matchengine.web.limits import client_at
+from matchengine.web.socket_protocol import OUTLET, SocketProtocol
 
-#: Events that wait for one client.  All clients that wait for an event share its text.
-_MOST_WAITING: Final = 1000
-#: Characters that wait for one client: as many as the answers have for which it can ask at once.
-_MOST_CHARACTERS: Final = 16 * 1024 * 1024
-#: Characters that wait for all clients of a gateway together.  A text that several clients share counts for each.
+#: What waits for one client: as much as the answers have for which it can ask at once.
+_MOST_BYTES: Final = 16 * 1024 * 1024
+#: Bytes that wait for all clients of a gateway together.  Frames that several clients share count for each.
 _MOST_FOR_ALL: Final = 256 * 1024 * 1024
-_TOO_SLOW: Final = 1008
+#: After a round of writes, events are gathered for this time for each client in it: far longer than a write takes.
+_PAUSE_S: Final = 0.0005
+_LONGEST_PAUSE_S: Final = 0.1
 #: A number would be written in another way than the client has signed it, and than the exchange reads it.
 _REQUESTS: Final = msgspec.json.Decoder(dict[str, Any], float_hook=str)
 #: For clients that find no room, or no cluster.
@@ -30,17 +32,33 @@ class Backlog:
     """What waits for all clients of a gateway.  If it is too much, the client for which most waits is dropped."""
 
     def __init__(self) -> None:
-        self._characters: dict[WebConnection, int] = {}
+        self._bytes: dict[WebConnection, int] = {}
         self._total = 0
+        self._due: set[WebConnection] = set()
+        self._next_round_s = 0.0
 
-    def note(self, client: WebConnection, characters: int) -> None:
-        """So many characters wait for ``client`` now."""
-        self._total += characters - self._characters.pop(client, 0)
-        if characters:
-            self._characters[client] = characters
-        # One client is enough: for it waits at least as much as has just been added.
-        if self._total > _MOST_FOR_ALL:
-            max(self._characters, key=self._characters.__getitem__).drop()
+    def flush_soon(self, client: WebConnection) -> None:
+        """Write what waits for ``client`` in the next round."""
+        if not self._due:
+            asyncio.get_running_loop().call_at(self._next_round_s, self._flush)
+        self._due.add(client)
+
+    def _flush(self) -> None:
+        due, self._due = self._due, set()
+        self._next_round_s = asyncio.get_running_loop().time() + min(len(due) * _PAUSE_S, _LONGEST_PAUSE_S)
+        for client in due:
+            client.flush()
+
+    def note(self, client: WebConnection, waiting_bytes: int) -> None:
+        """So much waits for ``client`` now."""
+        self._total += waiting_bytes - self._bytes.pop(client, 0)
+        if waiting_bytes:
+            self._bytes[client] = waiting_bytes
+        if waiting_bytes > _MOST_BYTES:
+            client.drop()
+        elif self._total > _MOST_FOR_ALL:
+            # One client is enough: for it waits at least as much as has just been added.
+            max(self._bytes, key=self._bytes.__getitem__).drop()
 
 
 class WebConnection(ABC):
@@ -48,69 +66,65 @@ class WebConnection(ABC):
 
     def __init__(self, socket: WebSocket, backlog: Backlog) -> None:
         self._socket = socket
+        self._outlet: SocketProtocol = socket.scope["extensions"][OUTLET]["protocol"]
+        self._outlet.on_writable = self.flush
         self._client = client_at(socket.client)
         self._backlog = backlog
-        self._waiting: asyncio.Queue[str] = asyncio.Queue(_MOST_WAITING)
-        #: In the texts that wait, and in the one that the client is taking.
-        self._characters = 0
-        self._is_slow = asyncio.Event()
+        self._waiting: list[bytes] = []
+        self._waiting_bytes = 0
         self._has_ended = False
 
     async def serve(self) -> None:
-        """Read and write until the client has gone, or is too slow."""
+        """Read until the client has gone, or was dropped."""
         await self._socket.accept()
-        jobs = [asyncio.create_task(job) for job in (self._receive(), self._send(), self._is_slow.wait())]
         try:
-            await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
+            with contextlib.suppress(WebSocketDisconnect):  # it has gone before it could be closed
+                await self._receive()
         finally:
-            for job in jobs:
-                job.cancel()
-            await asyncio.gather(*jobs, return_exceptions=True)
             self._forget_waiting()
             self.leave()
-        if self._is_slow.is_set():
-            with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # it has gone by itself
-                await self._socket.close(_TOO_SLOW, "too slow")
 
     async def refuse(self) -> None:
         """End the connection of a client for which there is no room."""
         await self._socket.close(TRY_LATER, "too many connections")
 
-    def push(self, text: str) -> None:
-        """Queue a text, which is sent as soon as the client reads."""
+    def push(self, frames: bytes, *, is_urgent: bool = False) -> None:
+        """Send frames with the next round of writes, or at once."""
         if self._has_ended:
             return
-        if self._waiting.full() or self._characters + len(text) > _MOST_CHARACTERS:
-            self.drop()
+        self._waiting.append(frames)
+        self._waiting_bytes += len(frames)
+        if is_urgent:
+            self.flush()
+        else:
+            self._backlog.flush_soon(self)
+
+    def tell(self, answer: dict[str, Any]) -> None:
+        """Send an answer at once, behind the events that wait."""
+        self.push(text_frame(msgspec.json.encode(answer)), is_urgent=True)
+
+    def flush(self) -> None:
+        """Write all that waits, unless the client is behind."""
+        if self._has_ended:
             return
-        self._waiting.put_nowait(text)
-        self._count(len(text))
+        if self._waiting and not self._outlet.unsent_bytes:
+            self._outlet.write(self._waiting)
+            self._waiting, self._waiting_bytes = [], 0
+        self._backlog.note(self, self._waiting_bytes + self._outlet.unsent_bytes)
 
     def drop(self) -> None:
         """Disconnect the client, because too much waits for it."""
-        self._is_slow.set()
         self._forget_waiting()
+        self._outlet.abort()
 
     def _forget_waiting(self) -> None:
-        """Free the memory at once: the connection may take a while to end."""
         self._has_ended = True
-        while not self._waiting.empty():
-            self._waiting.get_nowait()
-        self._count(-self._characters)
-
-    def _count(self, characters: int) -> None:
-        self._characters += characters
-        self._backlog.note(self, self._characters)
-
-    async def _send(self) -> None:
-        while True:
-            text = await self._waiting.get()
-            await self._socket.send_text(text)
-            if not self._has_ended:
-                self._count(-len(text))
+        self._waiting.clear()
+        self._backlog.note(self, 0)
 
     async def _receive(self) -> None:
-        async for text in self._socket.iter_text():
+        # Anything but a text ends the connection.
+        while not self._has_ended and (text := (await self._socket.receive()).get("text")) is not None:
             await self.received(text)
 
     @abstractmethod

@@ -7,16 +7,18 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
+from itertools import groupby
 from typing import Any, Final
 
 from matchengine.client.exchange import ExchangeReader
 from matchengine.client.live_books import LiveBook
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web import market_answers as answers
-from matchengine.web.candles import DAY_MS, SECOND_MS, Candles, next_start, trade_candle
+from matchengine.web.candles import DAY_MS, SECOND_MS, Candle, Candles, next_start, trade_candle
+from matchengine.web.frames import StreamEvents
 from matchengine.web.markets import Market
 from matchengine.web.numbers import milliseconds
-from matchengine.web.shared_feed import SharedFeed, Subscriber, encoded
+from matchengine.web.shared_feed import SharedFeed, Subscriber
 
 #: Trades that are kept for lists of them.
 MOST_TRADES: Final = 10_000
@@ -34,6 +36,10 @@ _LEVELS: Final = {"depth5": 5, "depth10": 10, "depth20": 20}
 def now_ms() -> int:
     """The gateway's clock."""
     return time.time_ns() // 1_000_000
+
+
+def _candle_of(trade: pb.Trade) -> Candle:
+    return trade_candle(trade.trade_id, trade.price, trade.quantity, buyer_took=not answers.buyer_made(trade))
 
 
 class TradeFeed(SharedFeed):
@@ -65,21 +71,22 @@ class TradeFeed(SharedFeed):
         """See :class:`SharedFeed`."""
         async with aclosing(self._reader.trade_batches(self.market.symbol, after=self.sequence)) as batches:
             async for batch in batches:
-                for trade in batch.trades:
-                    # Trades come again if all nodes were lost before the rest of their batch.
-                    if not self.trades or trade.trade_id > self.trades[-1].trade_id:
-                        self._add(trade)
+                # Trades come again if all nodes were lost before the rest of their batch.
+                last_id = self.trades[-1].trade_id if self.trades else 0
+                self._add(*(trade for trade in batch.trades if trade.trade_id > last_id))
                 if not batch.more:
                     self.advance(batch.sequence)
 
-    def _add(self, trade: pb.Trade) -> None:
-        self.trades.append(trade)
-        buyer_took = not answers.buyer_made(trade)
-        candle = trade_candle(trade.trade_id, trade.price, trade.quantity, buyer_took=buyer_took)
-        self.candles.add(milliseconds(trade.exchange_time), candle)
-        now = now_ms()
-        self.publish("trade", answers.trade_event, self.market.symbol, trade, now)
-        self.publish("aggTrade", answers.aggregate_event, self.market.symbol, trade, now)
+    def _add(self, *trades: pb.Trade) -> None:
+        self.trades.extend(trades)
+        for second, together in groupby(trades, lambda trade: milliseconds(trade.exchange_time) // SECOND_MS):
+            candle, *later = map(_candle_of, together)
+            for each in later:
+                candle.add(each)
+            self.candles.add(second * SECOND_MS, candle)
+        symbol, now = self.market.symbol, now_ms()
+        self.publish_all("trade", (answers.trade_event(symbol, trade, now) for trade in trades))
+        self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))
 
     async def _tick(self) -> None:
         while True:
@@ -154,7 +161,7 @@ class BookFeed(SharedFeed):
         super().subscribe(stream, subscriber)
         if stream in _LEVELS and self._book.is_whole:
             bids, asks = self._book.best(_LEVELS[stream])
-            subscriber(encoded(answers.best_levels(self.sequence, bids, asks)))
+            subscriber(StreamEvents([answers.best_levels(self.sequence, bids, asks)]))
 
     async def _tell(self) -> None:
         while True:

@@ -13,6 +13,7 @@ from starlette.websockets import WebSocket
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.web.api_errors import ApiError
 from matchengine.web.connection import TRY_LATER, WebConnection, parse_request
+from matchengine.web.frames import StreamEvents
 from matchengine.web.gateway import WebGateway
 from matchengine.web.shared_feed import SharedFeed, Subscriber
 from matchengine.web.stream_names import Source, parse_stream
@@ -59,7 +60,7 @@ class MarketStreams(WebConnection):
         try:
             request = parse_request(text)
         except ApiError as error:
-            self._tell({"error": {"code": 3, "msg": error.text}})
+            self.tell({"error": {"code": 3, "msg": error.text}})
             return
         await self._answer(request)
 
@@ -69,14 +70,11 @@ class MarketStreams(WebConnection):
         except (ApiError, MatchEngineError) as error:
             self._tell_error(error, request.get("id"))
         else:
-            self._tell({"result": result, "id": request.get("id")})
+            self.tell({"result": result, "id": request.get("id")})
 
     def _tell_error(self, error: ApiError | MatchEngineError, name: object) -> None:
         code = error.code if isinstance(error, ApiError) else 1
-        self._tell({"error": {"code": code, "msg": str(error)}, "id": name})
-
-    def _tell(self, answer: dict[str, Any]) -> None:
-        self.push(msgspec.json.encode(answer).decode())
+        self.tell({"error": {"code": code, "msg": str(error)}, "id": name})
 
     async def _execute(self, method: str, names: Any) -> Any:
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
@@ -119,13 +117,14 @@ class MarketStreams(WebConnection):
             self._gateway.books.get(symbol) if wanted.source is Source.BOOK else self._gateway.trades.get(symbol)
         )
         await feed.catch_up()
+        opening = b'{"stream":%b,"data":' % msgspec.json.encode(name) if self._is_combined else b""
         # Each is an object of its own: acme@depth and acme@depth@100ms are one stream, and may end one by one.
-        subscriber = partial(self._push_combined, name) if self._is_combined else partial(self.push)
+        subscriber = partial(self._push_events, opening)
         feed.subscribe(wanted.stream, subscriber)
         self._subscriptions[name] = _Subscription(feed, wanted.stream, subscriber)
 
-    def _push_combined(self, name: str, text: str) -> None:
-        self.push(f'{{"stream":{msgspec.json.encode(name).decode()},"data":{text}}}')
+    def _push_events(self, opening: bytes, events: StreamEvents) -> None:
+        self.push(events.frames(opening))
 
     def leave(self) -> None:
         """See :class:`WebConnection`."""

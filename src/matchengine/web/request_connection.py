@@ -14,6 +14,7 @@ from matchengine.web.account_feed import EVENTS, AccountFeed
 from matchengine.web.api_errors import ApiError
 from matchengine.web.call import Call
 from matchengine.web.connection import WebConnection, parse_request
+from matchengine.web.frames import StreamEvents
 from matchengine.web.gateway import WebGateway
 from matchengine.web.operations import OPERATIONS
 from matchengine.web.outcome import outcome_of
@@ -59,7 +60,7 @@ class RequestConnection(WebConnection):
         except ApiError as error:
             status, body = error.status, error.body()
         content = {"result": body} if status == 200 else {"error": body}
-        self.push(msgspec.json.encode({"id": name, "status": status, **content, "rateLimits": []}).decode())
+        self.tell({"id": name, "status": status, **content, "rateLimits": []})
 
     async def _execute(self, request: Mapping[str, Any]) -> Any:
         method, values = str(request.get("method")), request.get("params") or {}
@@ -92,8 +93,8 @@ class RequestConnection(WebConnection):
             # Each would get every event.
             raise ApiError(-2035, "User Data Stream subscription already active.")
 
-        def subscriber(text: str) -> None:
-            self.push(f'{{"subscriptionId":{number},"event":{text}}}')
+        def subscriber(events: StreamEvents) -> None:
+            self.push(events.frames(b'{"subscriptionId":%d,"event":' % number), is_urgent=True)
 
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_left:

@@ -6,13 +6,12 @@ import asyncio
 import logging
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
-
-import msgspec
 
 from matchengine.errors import MatchEngineError
 from matchengine.web.api_errors import TIMEOUT, ApiError
+from matchengine.web.frames import StreamEvents
 
 logger = logging.getLogger(__name__)
 
@@ -23,17 +22,12 @@ _PAUSE_S: Final = 1.0
 #: A feed that was not used for this time is given up when there is no room for another one.
 _IDLE_S: Final = 60.0
 
-#: Takes the text of an event at once; it must not block.
-Subscriber: TypeAlias = Callable[[str], None]
+#: Takes events at once; it must not block.
+Subscriber: TypeAlias = Callable[[StreamEvents], None]
 
 P = ParamSpec("P")
 K = TypeVar("K", bound=Hashable)
 F = TypeVar("F", bound="SharedFeed")
-
-
-def encoded(event: object) -> str:
-    """An event as the text that subscribers take."""
-    return msgspec.json.encode(event).decode()
 
 
 class SharedFeed(ABC):
@@ -122,11 +116,15 @@ class SharedFeed(ABC):
 
     def publish(self, stream: str, event: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Tell all subscribers of a stream ``event(...)``, which is made and encoded once, or not at all."""
+        if stream in self._subscribers:
+            self.publish_all(stream, [event(*args, **kwargs)])
+
+    def publish_all(self, stream: str, events: Iterable[object]) -> None:
+        """Tell several events with one call of each subscriber; without subscribers, ``events`` is not read."""
         subscribers = self._subscribers.get(stream)
-        if subscribers:
-            text = encoded(event(*args, **kwargs))
+        if subscribers and (encoded := StreamEvents(events)).texts:
             for subscriber in tuple(subscribers):
-                subscriber(text)
+                subscriber(encoded)
 
 
 class SharedFeeds(Generic[K, F]):

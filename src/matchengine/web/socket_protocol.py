@@ -2,19 +2,50 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, Final
 
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
+#: The extension of ASGI under which an application finds the protocol of its WebSocket.
+OUTLET: Final = "matchengine.outlet"
+
 
 class SocketProtocol(WebSocketsSansIOProtocol):
-    """Keeps nothing in memory for a client beyond what :class:`matchengine.web.connection.WebConnection` counts."""
+    """Lets the application write finished frames.  By ASGI, each event would be framed and written for each client."""
+
+    #: Called when a client that was behind can take more.
+    on_writable: Callable[[], None] | None = None
+
+    async def run_asgi(self) -> None:
+        """Run the application."""
+        self.scope["extensions"][OUTLET] = {"protocol": self}
+        await super().run_asgi()
+
+    def write(self, frames: list[bytes]) -> None:
+        """Send frames with one call of the system, unless the connection is ending."""
+        if not (self.close_sent or self.transport.is_closing()):
+            # Not writelines: in some versions of Python 3.12 it never tells that a client is behind.
+            self.transport.write(b"".join(frames))
+
+    @property
+    def unsent_bytes(self) -> int:
+        """What was written, and is still in memory; 0 if that is so little that more may be written."""
+        return 0 if self.writable.is_set() else self.transport.get_write_buffer_size()
+
+    def resume_writing(self) -> None:
+        """See :class:`asyncio.Protocol`."""
+        super().resume_writing()
+        if self.on_writable is not None:
+            self.loop.call_soon(self.on_writable)
+
+    def abort(self) -> None:
+        """End the connection at once.  The client would read a closing frame only behind all that it left unread."""
+        self.transport.abort()
 
     async def send(self, message: Any) -> None:
-        """Return when the client has taken the message, but for a small part."""
-        if message["type"] == "websocket.close" and not self.writable.is_set():
-            # The client would read this only behind everything that it has left unread.
-            self.transport.abort()
-            return
-        await super().send(message)
-        await self.writable.wait()
+        """Send a message of ASGI; closing does not wait for a client that is behind."""
+        if message["type"] == "websocket.close" and self.unsent_bytes:
+            self.abort()
+        else:
+            await super().send(message)

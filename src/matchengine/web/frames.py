@@ -1,0 +1,39 @@
+"""Events as frames of WebSockets.  A server's frames have no mask, so all clients get the same bytes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+#: A whole message of text (RFC 6455, section 5.2).
+_TEXT: Final = 0x81
+#: In the place of a length: it follows in 2 or in 8 bytes.
+_LONG: Final = 126
+_VERY_LONG: Final = 127
+
+
+def text_frame(text: bytes) -> bytes:
+    """The frame of a message in UTF-8."""
+    size = len(text)
+    if size < _LONG:
+        return b"%c%c%b" % (_TEXT, size, text)
+    mark, width = (_LONG, 2) if size < 2**16 else (_VERY_LONG, 8)
+    return b"%c%c%b%b" % (_TEXT, mark, size.to_bytes(width), text)
+
+
+class StreamEvents:
+    """Events of one stream, which are encoded once, and framed once for each form in which clients want them."""
+
+    def __init__(self, events: Iterable[object]) -> None:
+        self.texts = [msgspec.json.encode(event) for event in events]
+        self._frames: dict[bytes, bytes] = {}
+
+    def frames(self, opening: bytes = b"") -> bytes:
+        """A frame for each event.  ``opening`` begins an object whose last value is the event."""
+        frames = self._frames.get(opening)
+        if frames is None:
+            texts = (b"%b%b}" % (opening, text) for text in self.texts) if opening else self.texts
+            frames = self._frames[opening] = b"".join(map(text_frame, texts))
+        return frames
