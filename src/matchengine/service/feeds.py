@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -40,8 +41,7 @@ if TYPE_CHECKING:
     from matchengine.runtime.raft_node import RaftNode
 
 SERVICE: Final = "matchengine.v1.Feeds"
-#: As numbers, which are quicker to compare.
-_TRADES: Final = frozenset(map(int, (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN)))
+_TRADES: Final = re.compile(b"[%c%c%c]" % (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN))
 M = TypeVar("M")
 
 
@@ -219,16 +219,18 @@ class FeedsService(FeedsServicer):
 
 def _add_trades(response: pb.TradesResponse, updates: bytes, span: Span, instrument: Instrument) -> None:
     add = response.trades.add
-    for action, side, _, _, _, price, quantity, trade_id in BOOK_UPDATE.iter_unpack(updates):
-        if action in _TRADES:
-            add(
-                trade_id=trade_id,
-                price=format_price(instrument, price),
-                quantity=format_quantity(instrument, quantity),
-                taker_side=_taker_side(action, side),
-                index=span.index,
-                exchange_time=span.time,
-            )
+    # Few updates are trades, so only these are unpacked.  The action is the first byte of an update.
+    for found in _TRADES.finditer(updates[:: BOOK_UPDATE.size]):
+        start = found.start() * BOOK_UPDATE.size
+        action, side, _, _, _, price, quantity, trade_id = BOOK_UPDATE.unpack_from(updates, start)
+        add(
+            trade_id=trade_id,
+            price=format_price(instrument, price),
+            quantity=format_quantity(instrument, quantity),
+            taker_side=_taker_side(action, side),
+            index=span.index,
+            exchange_time=span.time,
+        )
 
 
 def _taker_side(action: int, side: int) -> pb.Side:
