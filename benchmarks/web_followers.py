@@ -1,111 +1,210 @@
-"""What browser pages and WebSocket clients at one web gateway cost the nodes."""
+"""What browser pages and WebSocket clients at one web gateway cost the nodes, also if they or the gateway hang.
+
+Short pieces of a recorded flow go through two clusters in turn, of which one has the gateway.  Busy nodes let followers
+fall behind, so after each piece the clients get time for the rest of its trades.  That counts as processor time.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
+import json
+import signal
 import statistics
 import sys
+import time
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
+from enum import StrEnum
 from pathlib import Path
 
-from websockets.asyncio.client import connect
-from websockets.exceptions import ConnectionClosed
+import grpc
 
-from benchmarks.cluster import running_cluster
-from benchmarks.feeds import timed_pass
-from benchmarks.flow import list_pass, load_normal_closed
+from benchmarks.cluster import cpu_s, running_cluster
+from benchmarks.flow import BATCH, list_pass, load_normal_closed, send_listed_pass
+from benchmarks.web_clients import CLIENTS
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
+from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, free_addresses
+from matchengine.exchange.layout import COMMAND
+from matchengine.v1.exchange_pb2 import TotalsRequest
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
-#: Pairs of passes, one without and one with clients.
-PAIRS = 4
-#: So many pages, and as many other clients.
-CLIENTS = 100
-#: What a page follows of a market, and what a program that wants everything does.
-PAGE = ("depth@100ms", "trade", "ticker", "kline_1m")
-PROGRAM = ("depth", "trade", "bookTicker")
-RETRY_S = 0.2
+PIECE_BYTES = 100 * BATCH * COMMAND.size
+PASS = 2
+#: Of one case.  The clients answer no pings, so the gateway would drop them after 40 s.
+SECONDS = 25.0
+#: How long the clients may take for the rest of a piece, and how often they are asked.
+PATIENCE_S = 2.0
+LOOK_S = 0.02
+
+
+class Case(StrEnum):
+    """What hangs, by SIGSTOP."""
+
+    READING = "all clients read"
+    HUNG_CLIENTS = "all clients hang"
+    HUNG_GATEWAY = "the gateway hangs"
 
 
 async def main(data: Path) -> None:
-    """Print the throughput of the nodes, and their CPU time for a message, without and with clients of a gateway."""
+    """Print for each case the throughput, the processor time, and what the clients have got."""
     commands = load_normal_closed(data)
-    if commands is None:
-        return
-    ratios, costs = [], []
-    async with running_cluster() as cluster, ExchangeClient(cluster.addresses) as client:
-        nodes = [node.pid for node in cluster.nodes]
-        async with _gateway(cluster.addresses) as address:
-            for number in range(2, 2 * PAIRS + 2, 2):
-                await list_pass(client, number)
-                alone = await timed_pass(client, commands, number, nodes)
-                symbol = await list_pass(client, number + 1)
-                async with _clients(address, symbol):
-                    followed = await timed_pass(client, commands, number + 1, nodes)
-                ratios.append(followed.rate / alone.rate)
-                costs.append(followed.cpu_us / alone.cpu_us)
-                print(f"{alone} of the nodes alone, {followed} with {2 * CLIENTS} clients", flush=True)
+    if commands is not None:
+        for case in Case:
+            await _measure(case, commands)
+
+
+class Market:
+    """A cluster; ``rates`` has the messages per second of each piece, and ``used_s`` the processor time of all."""
+
+    def __init__(self, cluster: LocalCluster, client: ExchangeClient) -> None:
+        self.cluster = cluster
+        self.client = client
+        self.pids = {"nodes": [node.pid for node in cluster.nodes]}
+        self.rates: list[float] = []
+        self.used_s: dict[str, float] = {}
+        self.messages = 0
+
+    async def send(self, piece: bytes) -> None:
+        """Send and measure the next piece."""
+        before = {name: cpu_s(pids) for name, pids in self.pids.items()}
+        began = time.perf_counter()
+        messages = await send_listed_pass(self.client, piece, PASS)
+        self.rates.append(messages / (time.perf_counter() - began))
+        self.messages += messages
+        await self._settle()
+        self.used_s = {n: self.used_s.get(n, 0.0) + cpu_s(pids) - before[n] for n, pids in self.pids.items()}
+
+    async def _settle(self) -> None:
+        """Wait until the work for a piece is done, so that the other cluster does not pay for it."""
+        await asyncio.sleep(LOOK_S)
+
+    def __str__(self) -> str:
+        used = ", ".join(f"{name} {1e6 * used_s / self.messages:.2f}" for name, used_s in self.used_s.items())
+        return f"{statistics.median(self.rates):,.0f} messages/s; µs of processor time for each: {used}"
+
+
+class ReadMarket(Market):
+    """One whose ``readers`` take everything.  They are stopped between its pieces, so that pages ask for nothing."""
+
+    def __init__(self, cluster: LocalCluster, client: ExchangeClient, readers: asyncio.subprocess.Process) -> None:
+        super().__init__(cluster, client)
+        self._readers = readers
+        self._trades = self._trades_in_time = 0
+        self._waits_s: list[float] = []
+
+    async def send(self, piece: bytes) -> None:
+        """See :class:`Market`."""
+        self._readers.send_signal(signal.SIGCONT)
+        await super().send(piece)
+        self._readers.send_signal(signal.SIGSTOP)
+
+    async def _settle(self) -> None:
+        began = time.monotonic()
+        self._trades_in_time += max(0, (await _got(self._readers))["trades"] - self._trades)
+        self._trades = await _trades(self.cluster)
+        while (await _got(self._readers))["trades"] < self._trades and time.monotonic() < began + PATIENCE_S:
+            await super()._settle()
+        self._waits_s.append(time.monotonic() - began)
+        await super()._settle()
+
+    def __str__(self) -> str:
+        share, wait_ms = self._trades_in_time / self._trades, 1000 * statistics.median(self._waits_s)
+        return f"{super().__str__()}\n  {share:.0%} of the trades came during their piece, the rest in {wait_ms:.0f} ms"
+
+
+async def _measure(case: Case, commands: bytes) -> None:
+    async with (
+        running_cluster() as plain,
+        running_cluster() as cluster,
+        ExchangeClient(plain.addresses) as plain_client,
+        ExchangeClient(cluster.addresses) as client,
+        _gateway(cluster) as (gateway, address),
+        _clients(address, await list_pass(client, PASS)) as clients,
+    ):
+        await list_pass(plain_client, PASS)
+        alone = Market(plain, plain_client)
+        followed = ReadMarket(cluster, client, clients) if case is Case.READING else Market(cluster, client)
+        followed.pids |= {"gateway": [gateway.pid], "clients": [clients.pid]}
+        clients.send_signal(signal.SIGSTOP)
+        if case is Case.HUNG_GATEWAY:
+            gateway.freeze()
+        await _in_turn(commands, (alone, followed))
+        clients.send_signal(signal.SIGCONT)
+        if case is Case.HUNG_CLIENTS:
+            await asyncio.sleep(PATIENCE_S)
+        _show(case, alone, followed, await _got(clients), await _trades(cluster))
+
+
+async def _in_turn(commands: bytes, markets: Sequence[Market]) -> None:
+    end = time.monotonic() + SECONDS
+    for number, start in enumerate(range(0, len(commands), PIECE_BYTES)):
+        for market in reversed(markets) if number % 2 else markets:
+            await market.send(commands[start : start + PIECE_BYTES])
+        if time.monotonic() > end:
+            break
+
+
+def _show(case: Case, alone: Market, followed: Market, got: Counter[str], trades: int) -> None:
+    ratios = [with_clients / without for with_clients, without in zip(followed.rates, alone.rates, strict=True)]
+    low, median, high = statistics.quantiles(ratios)
     print(
-        f"median ratio of the throughput on the same processors {statistics.median(ratios):.2f}, "
-        f"of the nodes' CPU time for a message {statistics.median(costs):.2f}"
+        f"{case}: {median:.2f} of the throughput (half of {len(ratios)} pieces {low:.2f} to {high:.2f}); "
+        f"in equal processor time of the nodes {alone.used_s['nodes'] / followed.used_s['nodes']:.2f}\n"
+        f"  alone    {alone}\n  followed {followed}\n"
+        f"  delivered {got['bytes'] / 1e6:,.0f} MB, and {got['trades']:,} of {trades:,} trades to the first client; "
+        f"{got['dropped']} of {2 * CLIENTS} clients were dropped",
+        flush=True,
     )
 
 
+async def _trades(cluster: LocalCluster) -> int:
+    async with grpc.aio.insecure_channel(cluster.addresses[0]) as channel:
+        return int((await MarketDataStub(channel).Totals(TotalsRequest())).trades)
+
+
 @contextlib.asynccontextmanager
-async def _gateway(addresses: Sequence[str]) -> AsyncIterator[str]:
+async def _gateway(cluster: LocalCluster) -> AsyncIterator[tuple[ChildProcess, str]]:
     (address,) = free_addresses(1)
     with work_folder(None) as folder:
         command = [sys.executable, "-m", "matchengine.cli.main", "web", "--listen", address]
-        command += ["--addresses", ",".join(addresses), "--keys", str(folder / "keys")]
-        gateway = ChildProcess("gateway", command, folder / "web.log")
+        command += ["--addresses", ",".join(cluster.addresses), "--keys", str(folder / "keys")]
+        # All clients have one address here.
+        gateway = ChildProcess("gateway", [*command, "--max-client-connections", "1000"], folder / "web.log")
+
+        async def listens() -> bool:
+            return "listens at" in gateway.last_words()
+
         gateway.start()
         try:
-            yield address
+            await cluster.until("the gateway listens", listens)
+            yield gateway, address
         finally:
             gateway.kill()
 
 
 @contextlib.asynccontextmanager
-async def _clients(address: str, symbol: str) -> AsyncIterator[None]:
+async def _clients(address: str, symbol: str) -> AsyncIterator[asyncio.subprocess.Process]:
     """All clients, which follow one market, in a process of their own."""
-    command = [sys.executable, "-m", "benchmarks.web_followers", address, symbol]
-    clients = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE, env=os.environ)
-    assert clients.stdout is not None
+    command, pipe = [sys.executable, "-m", "benchmarks.web_clients", address, symbol], asyncio.subprocess.PIPE
+    clients = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)
     try:
-        if not await clients.stdout.readline():
-            raise SystemExit("the clients have ended")
-        yield
+        await _got(clients)
+        yield clients
     finally:
         with contextlib.suppress(ProcessLookupError):
-            clients.terminate()
+            clients.kill()
         await clients.communicate()
 
 
-async def _follow_all(address: str, symbol: str) -> None:
-    """Follow until the process is ended; a client that was too slow comes back, as a page does."""
-    begun = [asyncio.Event() for _ in range(2 * CLIENTS)]
-
-    async def follow(number: int) -> None:
-        names = "/".join(f"{symbol.lower()}@{stream}" for stream in (PAGE if number % 2 else PROGRAM))
-        while True:
-            with contextlib.suppress(OSError, ConnectionClosed):
-                async with connect(f"ws://{address}/stream?streams={names}", compression=None) as socket:
-                    begun[number].set()
-                    async for _ in socket:
-                        pass
-            await asyncio.sleep(RETRY_S)
-
-    async with asyncio.TaskGroup() as clients:
-        for number in range(2 * CLIENTS):
-            clients.create_task(follow(number))
-        for event in begun:
-            await event.wait()
-        print("following", flush=True)
-
-
-if __name__ == "__main__":
-    with contextlib.suppress(KeyboardInterrupt):
-        asyncio.run(_follow_all(*sys.argv[1:]))
+async def _got(clients: asyncio.subprocess.Process) -> Counter[str]:
+    """The bytes, trades and dropped connections of the clients so far."""
+    assert clients.stdin is not None
+    assert clients.stdout is not None
+    clients.stdin.write(b"\n")
+    line = await clients.stdout.readline()
+    if not line:
+        raise SystemExit("the clients have ended")
+    return Counter(json.loads(line))
