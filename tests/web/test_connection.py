@@ -200,6 +200,22 @@ def test_a_client_subscribes_to_an_account_once(tmp_path):
     asyncio.run(use())
 
 
+@pytest.mark.parametrize("field", ["key", "secret"])
+def test_the_stream_of_a_revoked_key_ends_before_its_next_event(tmp_path, field):
+    async def use():
+        feed, path = AccountEvents(), tmp_path / "keys"
+        client, _ = await subscribing(tmp_path, feed)
+        feed.caught_up.set()
+        await finish(client)
+        feed.publish("events", dict, e="before")
+        path.write_text(json.dumps([{**key, field: "another"} for key in json.loads(path.read_text())]))
+        feed.publish("events", dict, e="after")
+        assert [answer["event"]["e"] for answer in answers_to(client)] == ["before", "eventStreamTerminated"]
+        assert feed.streams == []
+
+    asyncio.run(use())
+
+
 @pytest.mark.parametrize("text", ["", "[]", "1", "{", '{"a":'])
 def test_a_request_is_an_object(text):
     with pytest.raises(ApiError, match="Invalid JSON"):

@@ -7,7 +7,7 @@ import pytest
 
 from matchengine.cli.exits import Exit
 from matchengine.cli.main import main
-from matchengine.web.keys import read_keys
+from matchengine.web.keys import issue_key, read_keys
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,15 @@ def test_a_port_in_use_is_told(tmp_path, capsys):
 
 def test_a_printed_key_is_in_the_file(tmp_path, capsys):
     path = tmp_path / "keys"
-    assert main(["web", "key", "7", "--keys", str(path), "--json"]) == Exit.OK
+    assert main(["access", "key", "7", "--keys", str(path), "--json"]) == Exit.OK
     printed = json.loads(capsys.readouterr().out)
     (kept,) = read_keys(path)
     assert (kept.account, kept.key, kept.secret) == (printed["account"], printed["apiKey"], printed["secret"])
+
+
+def test_only_the_named_key_is_revoked(tmp_path, capsys):
+    path = tmp_path / "keys"
+    revoked, kept = issue_key(path, 7), issue_key(path, 7)
+    codes = [main(["access", "revoke-key", revoked.key, "--keys", str(path)]) for _ in range(2)]
+    assert (codes, read_keys(path)) == ([Exit.OK, Exit.FAILED], [kept])
+    assert "is not in this file" in capsys.readouterr().err

@@ -1,21 +1,28 @@
-"""``matchengine access``: which accounts traders may act for."""
+"""``matchengine access``: which accounts traders may act for, and keys of web clients."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Annotated
 
 from cyclopts import App
 from rich.table import Table
 
 from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
 from matchengine.cli.show import console, to_json
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.printable import json_line
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.web.keys import issue_key, remove_key
 
-app = App(name="access", help="Grant accounts to traders, and revoke them.", result_action="return_value")
+app = App(
+    name="access",
+    help="Grant accounts to traders, make keys for web clients, and revoke them.",
+    result_action="return_value",
+)
 
 
 @app.command
@@ -55,6 +62,48 @@ def revoke(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRES
     """
     ranges = _ranges(accounts)
     return _change(addresses, tls, lambda client: client.revoke(trader, ranges))
+
+
+@app.command
+def key(
+    account: Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")], /, *, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False
+) -> int:
+    """Make a key with which a web client trades for an account, and print it with its secret.
+
+    Example: `matchengine access key 7`
+
+    A running `matchengine web` with the same file accepts it at once.
+
+    Parameters
+    ----------
+    account
+        Its number.
+
+    """
+    issued = issue_key(keys, account)
+    if json:
+        print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret}))
+    else:
+        print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}")
+    return Exit.OK
+
+
+@app.command
+def revoke_key(api_key: str, /, *, keys: WebKeys = DEFAULT_WEB_KEYS) -> int:
+    """Take a key from a web client.
+
+    Example: `matchengine access revoke-key API_KEY`
+
+    Gateways with the same file refuse it at once, and its user data streams get no more events. Open orders stay.
+
+    Parameters
+    ----------
+    api_key
+        The key, not its secret.
+
+    """
+    print(f"revoked a key of account {remove_key(keys, api_key).account}")
+    return Exit.OK
 
 
 @app.command(name="list")

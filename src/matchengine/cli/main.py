@@ -53,7 +53,7 @@ for _name, _place in {
     "book": "book:book",
     "watch": "feeds:watch",
     "trades": "feeds:trades",
-    "web": "web:app",
+    "web": "web:web",
     "demo": "demo:demo",
     "market": "market:market",
     "archive": "archive:archive",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Annotated, TypeAlias
 
 from cyclopts import Parameter, Token
@@ -10,6 +11,7 @@ from cyclopts import Parameter, Token
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 
 DEFAULT_ADDRESSES = "127.0.0.1:50051"
+DEFAULT_WEB_KEYS = Path("web-keys.json")
 _MOST_DIGITS = 30
 _SHOWN = 40
 
@@ -27,6 +29,12 @@ Tls: TypeAlias = Annotated[
     Parameter(
         env_var="MATCHENGINE_TLS",
         help="Folder with the certificate to show, as `matchengine cert` makes it. Without it, nothing is encrypted.",
+    ),
+]
+WebKeys: TypeAlias = Annotated[
+    Path,
+    Parameter(
+        env_var="MATCHENGINE_WEB_KEYS", help="File with the keys of web clients, as `matchengine access key` adds them."
     ),
 ]
 Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]

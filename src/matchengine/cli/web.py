@@ -2,38 +2,25 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Annotated, Literal
 
-from cyclopts import App, Parameter
+from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain, name_missing
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Tls, WebKeys, whole
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.config import check_address, is_loopback
-from matchengine.printable import json_line
-from matchengine.web.keys import KeyFile, issue_key, read_keys
+from matchengine.web.keys import KeyFile, read_keys
 from matchengine.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
 
-app = App(name="web", help="Serve REST, WebSocket and a page.", result_action="return_value")
 
-_DEFAULT_KEYS = Path("web-keys.json")
-_Keys = Annotated[
-    Path,
-    Parameter(
-        env_var="MATCHENGINE_WEB_KEYS", help="File with the keys of clients, as `matchengine web key` adds them."
-    ),
-]
-
-
-@app.default
 def web(
     *,
     address: Annotated[str, Parameter(name="--listen")] = "127.0.0.1:8080",
     addresses: Addresses = DEFAULT_ADDRESSES,
-    keys: _Keys = _DEFAULT_KEYS,
+    keys: WebKeys = DEFAULT_WEB_KEYS,
     quote: str = "USD",
     tls: Tls = "",
     https: str = "",
@@ -87,28 +74,4 @@ def web(
     read_keys(keys)
     limits = WebLimits(max_client_weight, max_requests, max_client_connections)
     run(serve(Settings(nodes, KeyFile(keys), tls, quote, limits), listen(address), certificate))
-    return Exit.OK
-
-
-@app.command
-def key(
-    account: Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")], /, *, keys: _Keys = _DEFAULT_KEYS, json: Json = False
-) -> int:
-    """Make a key with which a client trades for an account, and print it with its secret.
-
-    Example: `matchengine web key 7`
-
-    A running gateway accepts it at once.
-
-    Parameters
-    ----------
-    account
-        Its number.
-
-    """
-    issued = issue_key(keys, account)
-    if json:
-        print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret}))
-    else:
-        print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}")
     return Exit.OK

@@ -49,10 +49,16 @@ class AccountFeed(SharedFeed):
         """See :class:`SharedFeed`."""
         async with aclosing(self.reader.report_batches(after=self.sequence)) as batches:
             async for batch in batches:
-                for report in batch.reports:
-                    if report.order_id:
-                        self.publish(EVENTS, execution_report, report, self.journal.add(report), now_ms())
+                self._add(report for report in batch.reports if report.order_id)
                 self.advance(batch.sequence)
+
+    def _add(self, reports: Iterable[pb.Report]) -> None:
+        events, now, is_followed = [], now_ms(), bool(self.streams)
+        for report in reports:
+            order = self.journal.add(report)
+            if is_followed:
+                events.append(execution_report(report, order, now))
+        self.publish_all(EVENTS, events)
 
     async def order(self, found: pb.OrderResponse) -> Order:
         """An order as the exchange has it now, with what its reports add.

@@ -6,16 +6,18 @@ from math import inf
 from typing import NamedTuple
 
 from matchengine.web.parameters import Parameters
+from matchengine.web.signatures import ApiKey
 
 
 class Call(NamedTuple):
     """The parameters of a request, and the account that has signed it; 0 without a signature.
 
     From ``deadline_s`` on, a time of the event loop, nothing more must be sent to the exchange for it.
-    ``client`` is the name under which it counts for the limits.
+    ``client`` is the name under which it counts for the limits, and ``key`` has signed it.
     """
 
     parameters: Parameters
     account: int = 0
     deadline_s: float = inf
     client: str = ""
+    key: ApiKey | None = None

@@ -66,8 +66,20 @@ def issue_key(path: Path, account: int) -> ApiKey:
     key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account)
     path.parent.mkdir(parents=True, exist_ok=True)
     with _locked(path.parent):
-        _replace(path, msgspec.json.format(msgspec.json.encode([*read_keys(path), key])) + b"\n")
+        _replace(path, [*read_keys(path), key])
     return key
+
+
+def remove_key(path: Path, name: str) -> ApiKey:
+    """Take a key out of the file, and return it; RefusedError if it is not there."""
+    with _locked(path.parent):
+        keys = {each.key: each for each in read_keys(path)}
+        if name not in keys:
+            # Not all of it: it may be a secret, given by mistake.
+            raise RefusedError(f"{path}: the API key that begins with {name[:8]!r} is not in this file")
+        removed = keys.pop(name)
+        _replace(path, list(keys.values()))
+    return removed
 
 
 @contextmanager
@@ -81,12 +93,12 @@ def _locked(folder: Path) -> Iterator[None]:
         os.close(handle)
 
 
-def _replace(path: Path, text: bytes) -> None:
+def _replace(path: Path, keys: list[ApiKey]) -> None:
     """Replace the file at once, so that neither a gateway nor a power failure finds half of it."""
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")  # only its owner may read it
     try:
         with os.fdopen(handle, "wb") as file:
-            file.write(text)
+            file.write(msgspec.json.format(msgspec.json.encode(keys)) + b"\n")
             file.flush()
             os.fsync(file.fileno())
         os.replace(name, path)

@@ -16,6 +16,7 @@ from matchengine.web.call import Call
 from matchengine.web.connection import WebConnection, parse_request
 from matchengine.web.frames import StreamEvents
 from matchengine.web.gateway import WebGateway
+from matchengine.web.market_feeds import now_ms
 from matchengine.web.operations import OPERATIONS
 from matchengine.web.outcome import outcome_of
 from matchengine.web.parameters import Parameters
@@ -69,7 +70,7 @@ class RequestConnection(WebConnection):
         if method == "userDataStream.subscribe.signature":
             call = self._signed(values)
             async with self._gateway.limiter.admitted(call.client, 1, is_signed=True):
-                return await self._follow(call.account)
+                return await self._follow(call)
         if method == "userDataStream.unsubscribe":
             self._unfollow(values.get("subscriptionId"))
             return {}
@@ -86,14 +87,17 @@ class RequestConnection(WebConnection):
 
     # --- the user data stream --------------------------------------------------------------
 
-    async def _follow(self, account: int) -> dict[str, int]:
-        feed, number = self._gateway.accounts.get(account), next(self._numbers)
+    async def _follow(self, call: Call) -> dict[str, int]:
+        feed, number = self._gateway.accounts.get(call.account), next(self._numbers)
         await feed.catch_up()
         if any(feed is followed for followed, _ in self._accounts.values()):
             # Each would get every event.
             raise ApiError(-2035, "User Data Stream subscription already active.")
 
         def subscriber(events: StreamEvents) -> None:
+            if not self._has_its_key(call):
+                self._unfollow(number)
+                events = StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}])
             self.push(events.frames(b'{"subscriptionId":%d,"event":' % number), is_urgent=True)
 
         # A client that has gone meanwhile cannot end its subscription.
@@ -101,6 +105,10 @@ class RequestConnection(WebConnection):
             feed.subscribe(EVENTS, subscriber)
             self._accounts[number] = (feed, subscriber)
         return {"subscriptionId": number}
+
+    def _has_its_key(self, call: Call) -> bool:
+        """Whether the key of a call is still there, with the same secret and account."""
+        return call.key is not None and self._gateway.settings.keys.find(call.key.key) == call.key
 
     def _unfollow(self, number: object) -> None:
         """Without a number, all subscriptions end."""

@@ -18,6 +18,6 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
     """A request whose signature is right; ApiError for any other."""
     if not key:
         raise ApiError(-2014, "API-key format invalid.", 401)
-    parameters = Parameters(values)
-    account = authenticate(keys.find(key), payloads, parameters, now_ms())
-    return Call(parameters, account, asyncio.get_running_loop().time() + TIMEOUT_S, f"account {account}")
+    parameters, found = Parameters(values), keys.find(key)
+    account = authenticate(found, payloads, parameters, now_ms())
+    return Call(parameters, account, asyncio.get_running_loop().time() + TIMEOUT_S, f"account {account}", found)
