@@ -123,3 +123,24 @@ def test_the_feed_that_was_not_used_for_longest_makes_room():
         assert all(task.done() for feed in (first, second, third) for task in feed._tasks)
 
     asyncio.run(use())
+
+
+def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
+    monkeypatch.setattr(feeds, "_STALLED_S", 0)
+
+    class Hanging(Counted):
+        async def follow(self):
+            self.attempts += 1
+            if self.attempts > 1:
+                self.advance(self.now)
+            await asyncio.Event().wait()
+
+    async def use():
+        feed = Hanging("a")
+        feed.now = 5
+        feed.start()
+        await asyncio.gather(*(feed.catch_up() for _ in range(3)))
+        assert feed.attempts == 2, "once for all who wait"
+        await feed.stop()
+
+    asyncio.run(use())

@@ -14,9 +14,10 @@ from matchengine.web.call import Call
 from matchengine.web.gateway import Settings
 from matchengine.web.keys import KeyFile
 from matchengine.web.limits import RequestLimiter, WebLimits, client_at
-from matchengine.web.market_methods import best_prices
+from matchengine.web.market_methods import best_prices, day
 from matchengine.web.parameters import Parameters
 from matchengine.web.server import listen, serving
+from matchengine.web.shared_feed import SharedFeeds
 
 
 def test_clients_without_a_key_leave_places_for_accounts():
@@ -59,6 +60,34 @@ def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, m
         client = streams_of(gateway)
         await ask(client, "SUBSCRIBE", "m1@trade")
         assert answers_to(client)[0]["error"]["code"] == -1003
+
+    asyncio.run(use())
+
+
+def test_the_day_of_more_markets_than_feeds_displaces_no_feed():
+    followed = set()
+
+    async def depth(_symbol, _levels):
+        return pb.DepthResponse(sequence=1)
+
+    async def trade_batches(symbol, **_options):
+        followed.add(symbol)
+        try:
+            yield pb.TradesResponse(
+                sequence=1, trades=[pb.Trade(trade_id=1, price="2", quantity="3", exchange_time=2**62)]
+            )
+            await asyncio.Event().wait()
+        finally:
+            followed.remove(symbol)
+
+    async def use():
+        gateway = gateway_of(*"ABCDEFGHIJ")
+        gateway.reader.depth, gateway.reader.trade_batches = depth, trade_batches
+        gateway.trades = SharedFeeds(gateway._trade_feed, most=4)
+        await gateway.markets()
+        gateway.trades.get("J").used_s -= 100
+        rows = await day(gateway, Call(Parameters({})))
+        assert ([row["volume"] for row in rows], followed) == (["3"] * 10, {"A", "J"})
 
     asyncio.run(use())
 

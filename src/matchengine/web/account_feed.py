@@ -95,7 +95,7 @@ class AccountFeed(SharedFeed):
                 order.amount, order.quantity = known.amount, known.quantity
 
     async def _is_current(self, patience_s: float) -> bool:
-        """Whether the feed catches up in time.  It is interrupted for 12 s if its node hangs."""
+        """Whether the feed catches up in time."""
         if patience_s:
             with suppress(ApiError, MatchEngineError, TimeoutError):
                 async with asyncio.timeout(patience_s):

@@ -61,7 +61,7 @@ class TradeFeed(SharedFeed):
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
         """See :class:`SharedFeed`."""
-        return [self.follow, self._tick]
+        return [self._tick]
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`."""
@@ -140,7 +140,7 @@ class BookFeed(SharedFeed):
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
         """See :class:`SharedFeed`."""
-        return [self.follow, self._tell]
+        return [self._tell]
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`."""

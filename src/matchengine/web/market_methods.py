@@ -125,8 +125,15 @@ async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def day(gateway: WebGateway, call: Call) -> Any:
     """The last 24 hours of one market, or of several."""
     chosen, is_single = await _chosen(gateway, call)
-    rows = [await (await _traded(gateway, market.symbol)).day() for market in chosen]
-    return rows[0] if is_single else rows
+    if is_single:
+        return await (await _traded(gateway, chosen[0].symbol)).day()
+
+    async def read(symbol: str) -> dict[str, Any]:
+        async with gateway.trades.borrowed(symbol) as feed:
+            await feed.catch_up()
+            return await feed.day()
+
+    return await gateway.read_each(chosen, read)
 
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:

@@ -6,7 +6,8 @@ import asyncio
 import logging
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable
+from contextlib import asynccontextmanager
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
 from matchengine.errors import MatchEngineError
@@ -17,6 +18,8 @@ logger = logging.getLogger(__name__)
 
 #: How long a caller waits until a feed is where the exchange was when it asked.
 _PATIENCE_S: Final = 10.0
+#: A feed that is known to be behind, and does not advance for this time, goes on at another node.
+_STALLED_S: Final = 1.0
 #: Between two attempts to follow a cluster that does not answer.
 _PAUSE_S: Final = 1.0
 #: A feed that was not used for this time is given up when there is no room for another one.
@@ -42,14 +45,17 @@ class SharedFeed(ABC):
         self._subscribers: defaultdict[str, set[Subscriber]] = defaultdict(set)
         self._advanced = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
+        #: Ends the present attempt to follow when it expires.
+        self._attempt: asyncio.Timeout | None = None
+        self._stalled_s = _STALLED_S
 
     def start(self) -> None:
         """Begin to follow."""
-        self._tasks = [asyncio.create_task(self._keep_up(job)) for job in self.jobs()]
+        self._tasks = [asyncio.create_task(self._keep_up(job)) for job in (self._follow_any_node, *self.jobs())]
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
-        """The coroutines that run while the feed is followed; one that fails is started again."""
-        return [self.follow]
+        """The coroutines that run beside :meth:`follow`; one that fails is started again."""
+        return []
 
     async def stop(self) -> None:
         """Follow no longer."""
@@ -70,6 +76,17 @@ class SharedFeed(ABC):
                 logger.exception("%(feed)s has failed, and begins again", {"feed": self})
             await asyncio.sleep(_PAUSE_S)
 
+    async def _follow_any_node(self) -> None:
+        """Follow again whenever an attempt is given up; each new stream of a reader begins at the next node."""
+        while True:
+            try:
+                async with asyncio.timeout(None) as self._attempt:
+                    return await self.follow()
+            except TimeoutError:
+                logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
+            finally:
+                self._attempt = None
+
     @abstractmethod
     async def follow(self) -> None:
         """Follow behind ``sequence`` until the cluster fails."""
@@ -82,20 +99,34 @@ class SharedFeed(ABC):
 
     def advance(self, sequence: int) -> None:
         """Note the sequence that the feed has reached, and wake the callers that wait for it."""
+        if sequence > self.sequence:
+            self._stalled_s = _STALLED_S
         self.sequence = sequence
         self._advanced.set()
         self._advanced = asyncio.Event()
 
     async def catch_up(self) -> None:
         """Wait until the feed has everything that the exchange has done before this call."""
-        self.used_s = asyncio.get_running_loop().time()
         newest = await self.newest()
         try:
             async with asyncio.timeout(_PATIENCE_S):
                 while self.sequence < newest:
-                    await self._advanced.wait()
+                    await self._advance_or_move()
         except TimeoutError:
             raise ApiError(*TIMEOUT) from None
+
+    async def _advance_or_move(self) -> None:
+        """Wait for news that are known to exist.  The stream cannot tell so soon whether its node hangs or is quiet."""
+        attempt = self._attempt
+        try:
+            async with asyncio.timeout(self._stalled_s):
+                await self._advanced.wait()
+        except TimeoutError:
+            if attempt is not None and attempt is self._attempt:
+                self._attempt = None
+                attempt.reschedule(0)
+                # Nodes that are only slow have to get enough time in the end.
+                self._stalled_s *= 2
 
     # --- subscribers -----------------------------------------------------------------------
 
@@ -147,6 +178,21 @@ class SharedFeeds(Generic[K, F]):
             feed.start()
         feed.used_s = now_s
         return feed
+
+    @asynccontextmanager
+    async def borrowed(self, key: K) -> AsyncIterator[F]:
+        """A running feed that displaces no other.  A new one stays after the block only while half the room is free."""
+        if key in self._feeds:
+            yield self._feeds[key]
+        elif len(self._feeds) < self._most // 2:
+            yield self.get(key)
+        else:
+            feed = self._make(key)
+            feed.start()
+            try:
+                yield feed
+            finally:
+                await feed.stop()
 
     def _make_room(self, now_s: float) -> None:
         idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not feed.streams]
