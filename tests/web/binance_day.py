@@ -51,7 +51,12 @@ async def trade(client: AsyncClient, accident) -> None:
         **terms, side="BUY", type="STOP_LOSS_LIMIT", timeInForce="GTC", stopPrice="61000.0", price="61500.0"
     )
 
+    above = {"aboveType": "STOP_LOSS", "aboveStopPrice": "62000.0"}
+    pair = await client.create_oco_order(**terms, **above, side="BUY", belowType="LIMIT_MAKER", belowPrice="58000.0")
+    assert [order["type"] for order in pair["orderReports"]] == ["LIMIT_MAKER", "STOP_LOSS"]
+
     await accident()
+    await client.cancel_order(symbol="BTCUSD", orderId=pair["orders"][0]["orderId"])
     late = await client.order_limit_buy(symbol="BTCUSD", quantity="0.1", price="100.0")
     assert await refusal(client.order_limit_buy(**terms, price="1.0", newClientOrderId="my-ask")) == -2010
 

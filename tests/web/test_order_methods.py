@@ -10,7 +10,7 @@ from matchengine.web import shared_feed
 from matchengine.web.account_feed import AccountFeed
 from matchengine.web.api_errors import ApiError
 from matchengine.web.call import Call
-from matchengine.web.order_methods import amend, cancel, cancel_all, cancel_and_place, open_orders, status
+from matchengine.web.order_methods import amend, cancel, cancel_all, cancel_and_place, open_orders, place_pair, status
 from matchengine.web.parameters import Parameters
 
 OPEN = {"account": 7, "symbol": "ACME", "order_id": 3, "text_id": "a", "side": pb.SIDE_BUY, "price": "5.00"}
@@ -115,3 +115,19 @@ def test_a_replacement_has_one_time_limit_for_both_commands():
     gateway = Gateway([report("4", "0", "4")])
     use(cancel_and_place, gateway, **order, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId="3")
     assert (gateway.sent, gateway.deadlines) == (["cancel", "new_order"], [5.0, 5.0])
+
+
+def test_half_a_pair_that_has_traded_is_not_told_as_rejected(monkeypatch):
+    monkeypatch.setattr(shared_feed, "_PATIENCE_S", 0)
+    gateway = Gateway([report("4", "0", "4")])
+
+    async def order(order_id=0, **_name):
+        return await Reader().order() if order_id else pb.OrderResponse()
+
+    async def send_together(_commands, _deadline_s):
+        return pb.SubmitResponse(reports=[report("0", "10", "0"), pb.Report(exec_type="8", reason="TOO_MANY_ORDERS")])
+
+    gateway.feed.reader.order, gateway.send_together = order, send_together
+    parts = {"belowType": "LIMIT_MAKER", "belowPrice": "5", "aboveType": "STOP_LOSS", "aboveStopPrice": "6"}
+    with pytest.raises(ApiError, match=r"TOO_MANY_ORDERS\. Order 3 has traded"):
+        use(place_pair, gateway, side="BUY", quantity="10", **parts)

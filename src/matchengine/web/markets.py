@@ -78,7 +78,7 @@ def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
         "quoteCommissionPrecision": price_decimals,
         "orderTypes": _TYPES,
         "icebergAllowed": True,
-        "ocoAllowed": False,
+        "ocoAllowed": True,
         "otoAllowed": False,
         "quoteOrderQtyMarketAllowed": False,
         "allowTrailingStop": True,

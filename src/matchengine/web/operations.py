@@ -45,6 +45,7 @@ OPERATIONS: Final = (
     ApiOperation("GET", "ticker/price", "ticker.price", market.last_price),
     ApiOperation("GET", "ticker/bookTicker", "ticker.book", market.best_prices),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
+    ApiOperation("POST", "orderList/oco", "orderList.place.oco", order.place_pair, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
     ApiOperation("GET", "order", "order.status", order.status, is_signed=True),
     ApiOperation("DELETE", "order", "order.cancel", order.cancel, is_signed=True),

@@ -76,6 +76,22 @@ def placed(order: Order, fills: Iterable[Fill], market: Market, response_type: s
     return {**body, "fills": [_fill(fill, market) for fill in fills]}
 
 
+def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> dict[str, Any]:
+    """Two orders as :func:`placed` has them, as a list with the id of the first."""
+    first = orders[0]
+    return {
+        "orderListId": first["orderId"],
+        "contingencyType": "OCO",
+        "listStatusType": "EXEC_STARTED" if is_open else "ALL_DONE",
+        "listOrderStatus": "EXECUTING" if is_open else "ALL_DONE",
+        "listClientOrderId": name,
+        "transactionTime": first["transactTime"],
+        "symbol": first["symbol"],
+        "orders": [{field: order[field] for field in ("symbol", "orderId", "clientOrderId")} for order in orders],
+        "orderReports": [{**order, "orderListId": first["orderId"]} for order in orders],
+    }
+
+
 def _fill(fill: Fill, market: Market) -> dict[str, Any]:
     return {
         "price": fill.price,

@@ -7,6 +7,7 @@ from collections.abc import Awaitable
 from decimal import Decimal
 from typing import Any, Final
 
+from matchengine.client.partners import partner_number
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web import order_answers as answers
@@ -17,12 +18,13 @@ from matchengine.web.call import Call
 from matchengine.web.gateway import WebGateway
 from matchengine.web.market_feeds import now_ms
 from matchengine.web.markets import balances
-from matchengine.web.order_records import Order, answered, canceled_unseen
+from matchengine.web.order_records import Fill, Order, answered, canceled_unseen
 from matchengine.web.outcome import api_error_of
 from matchengine.web.parameters import Parameters
 
 _MOST_ROWS: Final = 1000
 _REJECTED: Final = frozenset("89")
+_ACCEPTED: Final = "0"
 _RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
 
 
@@ -55,9 +57,9 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     return {}
 
 
-def _response_type(parameters: Parameters) -> str:
+def _response_type(parameters: Parameters, default: str = "") -> str:
     if not parameters.has("newOrderRespType"):
-        return "FULL" if parameters.text("type") in ("LIMIT", "MARKET") else "ACK"
+        return default or ("FULL" if parameters.text("type") in ("LIMIT", "MARKET") else "ACK")
     error = ApiError(-1130, "Data sent for parameter 'newOrderRespType' is not valid.")
     return parameters.choice("newOrderRespType", _RESPONSE_TYPES, error)
 
@@ -67,11 +69,57 @@ async def _place(gateway: WebGateway, call: Call, request: pb.NewOrder, response
     answer = await gateway.orders.send(pb.Command(account=call.account, new_order=request), call.deadline_s)
     reports = list(answer.reports)
     _raise_rejection(reports)
-    order, fills = answered(reports, answer.exchange_time)
-    order.kind = call.parameters.text("type")
-    order.time_in_force = call.parameters.optional("timeInForce") or "GTC"
-    order.stop_price = request.stop_price
-    return answers.placed(order, fills, market, response_type)
+    return answers.placed(*_as_sent(call.parameters, reports, answer.exchange_time), market, response_type)
+
+
+def _as_sent(parameters: Parameters, reports: list[pb.Report], exchange_time: int) -> tuple[Order, list[Fill]]:
+    """The order of the first report with its fills, and with the terms that reports do not tell."""
+    order, fills = answered(reports, exchange_time)
+    order.kind = parameters.text("type")
+    order.time_in_force = parameters.optional("timeInForce") or "GTC"
+    order.stop_price = parameters.optional("stopPrice")
+    return order, fills
+
+
+async def place_pair(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """A limit order and a stop order, of which one cancels the other."""
+    parts, response_type = requests.pair(call.parameters), _response_type(call.parameters, "FULL")
+    limit, stop = (requests.new_order(part, _draw_id()) for part in parts)
+    name = call.parameters.optional("listClientOrderId") or _draw_id()
+    call.parameters.require_all_read()
+    market = await gateway.market(limit.symbol)
+    answer = await _send_pair(gateway, call, limit, stop)
+    reports = list(answer.reports)
+    starts = [place for place, report in enumerate(reports) if report.exec_type == _ACCEPTED]
+    found = [_as_sent(part, reports[start:], answer.exchange_time) for part, start in zip(parts, starts, strict=True)]
+    orders = [answers.placed(order, fills, market, response_type) for order, fills in found]
+    return answers.placed_pair(orders, name, is_open=any(order.is_open for order, _ in found))
+
+
+async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: pb.NewOrder) -> pb.SubmitResponse:
+    """The answer if both orders are accepted; otherwise ApiError, after a single accepted one was cancelled."""
+    stop.partner = partner_number(limit.text_id)
+    # The stop order would become the partner of an older order with this id.
+    if (await gateway.accounts.get(call.account).reader.order(cl_ord_id=limit.text_id)).found:
+        raise rejection("DUPLICATE_CL_ORD_ID")
+    # The limit order is first: it cannot trade at once, and without it the stop order is rejected.
+    commands = [pb.Command(account=call.account, new_order=order) for order in (limit, stop)]
+    answer = await gateway.orders.send_together(commands, call.deadline_s)
+    rejected = next((report for report in answer.reports if report.exec_type in _REJECTED), None)
+    if rejected is None:
+        return answer
+    for report in answer.reports:
+        if report.exec_type == _ACCEPTED:
+            await _take_back(gateway, call, report, rejected.reason)
+    raise rejection(rejected.reason)
+
+
+async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
+    """Cancel an order whose partner was rejected for ``reason``; ApiError if it has traded, or may still be open."""
+    outcome = await _outcome(_cancel(gateway, call, accepted.symbol, accepted.order_id, "", _draw_id()))
+    if isinstance(outcome, ApiError) or Decimal(outcome["executedQty"]):
+        text = f"Order list partially failed: {reason}. Order {accepted.order_id} has traded, or may still be open."
+        raise ApiError(-2021, text, 409, {"orderId": accepted.order_id})
 
 
 # --- changes -------------------------------------------------------------------------------

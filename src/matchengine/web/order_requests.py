@@ -24,6 +24,17 @@ _SELF_TRADES: Final = {
     "DECREMENT": pb.SELF_TRADE_DECREMENT,
 }
 _PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET}
+#: Parameters that both orders of a pair share, and those that each has behind ``above`` or ``below``.
+_OF_BOTH: Final = ("symbol", "side", "quantity", "selfTradePreventionMode")
+_OF_EACH: Final = {
+    "Type": "type",
+    "ClientOrderId": "newClientOrderId",
+    "Price": "price",
+    "StopPrice": "stopPrice",
+    "TrailingDelta": "trailingDelta",
+    "IcebergQty": "icebergQty",
+    "TimeInForce": "timeInForce",
+}
 
 
 class Kind(NamedTuple):
@@ -107,6 +118,28 @@ def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
         raise ApiError(-1128, "Combination of optional parameters invalid: send either 'stopPrice' or 'trailingDelta'.")
     if points:
         order.trail = f"{points // 100}.{points % 100:02}%"
+
+
+def pair(parameters: Parameters) -> tuple[Parameters, Parameters]:
+    """The limit order and the stop order of ``orderList/oco``, each with the parameters of a single order."""
+    is_sale = parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side.")) == pb.SIDE_SELL
+    limit_at, stop_at = ("above", "below") if is_sale else ("below", "above")
+    limit = _part(parameters, limit_at, ("LIMIT_MAKER",))
+    stop = _part(parameters, stop_at, ("STOP_LOSS", "STOP_LOSS_LIMIT"))
+    price = parameters.decimal(f"{limit_at}Price")
+    if stop.has("stopPrice"):
+        stop_price = parameters.decimal(f"{stop_at}StopPrice")
+        if stop_price >= price if is_sale else stop_price <= price:
+            raise ApiError(-2010, "The relationship of the prices for the orders is not correct.")
+    return limit, stop
+
+
+def _part(parameters: Parameters, place: str, types: tuple[str, ...]) -> Parameters:
+    kind = parameters.text(f"{place}Type")
+    if kind not in types:
+        raise ApiError(-1116, f"Invalid orderType: {place}Type {kind[:40]!r} is not {' or '.join(types)}.")
+    names = {name: name for name in _OF_BOTH} | {place + ending: name for ending, name in _OF_EACH.items()}
+    return Parameters({name: parameters.text(sent) for sent, name in names.items() if parameters.has(sent)})
 
 
 def cancel(order: pb.OrderResponse) -> pb.CancelOrder:

@@ -40,6 +40,10 @@ class OrderSession:
         ApiError -1007 if it does not: the command may still take effect, once.  ApiError -1001 if there is no session
         in time: nothing was sent.
         """
+        return await self.send_together([command], deadline_s)
+
+    async def send_together(self, commands: Sequence[pb.Command], deadline_s: float) -> pb.SubmitResponse:
+        """The same for commands between which no other one may come."""
         # One limit for everything: a command must not be sent after its caller has given up.
         now_s = asyncio.get_running_loop().time()
         if now_s > deadline_s:
@@ -52,7 +56,7 @@ class OrderSession:
             raise ApiError(*_NOT_SENT) from error
         try:
             async with asyncio.timeout_at(deadline_s):
-                return await client.apply([command])
+                return await client.apply(commands)
         except (TimeoutError, UnknownOutcomeError) as error:
             raise ApiError(-1007, _UNKNOWN, 503) from error
         except RefusedError:
