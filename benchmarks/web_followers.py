@@ -32,6 +32,8 @@ from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 PIECE_BYTES = 100 * BATCH * COMMAND.size
+#: Much of the work for a short piece is done after it.  Long pieces show lasting load, with more noise.
+LONG_PIECE_BYTES = 7 * PIECE_BYTES
 PASS = 2
 #: Of one case.  The clients answer no pings, so the gateway would drop them after 40 s.
 SECONDS = 25.0
@@ -41,9 +43,10 @@ LOOK_S = 0.02
 
 
 class Case(StrEnum):
-    """What hangs, by SIGSTOP."""
+    """What is measured; processes hang by SIGSTOP."""
 
     READING = "all clients read"
+    LASTING = "all clients read, long pieces"
     HUNG_CLIENTS = "all clients hang"
     HUNG_GATEWAY = "the gateway hangs"
 
@@ -92,7 +95,7 @@ class ReadMarket(Market):
     def __init__(self, cluster: LocalCluster, client: ExchangeClient, readers: asyncio.subprocess.Process) -> None:
         super().__init__(cluster, client)
         self._readers = readers
-        self._trades = self._trades_in_time = 0
+        self._trades = self._heard = self._trades_in_time = 0
         self._waits_s: list[float] = []
 
     async def send(self, piece: bytes) -> None:
@@ -103,16 +106,19 @@ class ReadMarket(Market):
 
     async def _settle(self) -> None:
         began = time.monotonic()
-        self._trades_in_time += max(0, (await _got(self._readers))["trades"] - self._trades)
-        self._trades = await _trades(self.cluster)
-        while (await _got(self._readers))["trades"] < self._trades and time.monotonic() < began + PATIENCE_S:
+        heard, trades = (await _got(self._readers))["trades"], await _trades(self.cluster)
+        self._trades_in_time += heard - self._heard
+        # Trades that were missing after earlier pieces are not waited for again.
+        while heard - self._heard < trades - self._trades and time.monotonic() < began + PATIENCE_S:
             await super()._settle()
+            heard = (await _got(self._readers))["trades"]
+        self._heard, self._trades = heard, trades
         self._waits_s.append(time.monotonic() - began)
         await super()._settle()
 
     def __str__(self) -> str:
         share, wait_ms = self._trades_in_time / self._trades, 1000 * statistics.median(self._waits_s)
-        return f"{super().__str__()}\n  {share:.0%} of the trades came during their piece, the rest in {wait_ms:.0f} ms"
+        return f"{super().__str__()}\n  {share:.0%} of trades came during a piece; waited {wait_ms:.0f} ms for more"
 
 
 async def _measure(case: Case, commands: bytes) -> None:
@@ -126,30 +132,31 @@ async def _measure(case: Case, commands: bytes) -> None:
     ):
         await list_pass(plain_client, PASS)
         alone = Market(plain, plain_client)
-        followed = ReadMarket(cluster, client, clients) if case is Case.READING else Market(cluster, client)
+        is_read = case in (Case.READING, Case.LASTING)
+        followed = ReadMarket(cluster, client, clients) if is_read else Market(cluster, client)
         followed.pids |= {"gateway": [gateway.pid], "clients": [clients.pid]}
         clients.send_signal(signal.SIGSTOP)
         if case is Case.HUNG_GATEWAY:
             gateway.freeze()
-        await _in_turn(commands, (alone, followed))
+        await _in_turn(commands, LONG_PIECE_BYTES if case is Case.LASTING else PIECE_BYTES, (alone, followed))
         clients.send_signal(signal.SIGCONT)
         if case is Case.HUNG_CLIENTS:
             await asyncio.sleep(PATIENCE_S)
         _show(case, alone, followed, await _got(clients), await _trades(cluster))
 
 
-async def _in_turn(commands: bytes, markets: Sequence[Market]) -> None:
+async def _in_turn(commands: bytes, piece_bytes: int, markets: Sequence[Market]) -> None:
     end = time.monotonic() + SECONDS
-    for number, start in enumerate(range(0, len(commands), PIECE_BYTES)):
+    for number, start in enumerate(range(0, len(commands), piece_bytes)):
         for market in reversed(markets) if number % 2 else markets:
-            await market.send(commands[start : start + PIECE_BYTES])
+            await market.send(commands[start : start + piece_bytes])
         if time.monotonic() > end:
             break
 
 
 def _show(case: Case, alone: Market, followed: Market, got: Counter[str], trades: int) -> None:
     ratios = [with_clients / without for with_clients, without in zip(followed.rates, alone.rates, strict=True)]
-    low, median, high = statistics.quantiles(ratios)
+    low, median, high = statistics.quantiles(ratios, method="inclusive")
     print(
         f"{case}: {median:.2f} of the throughput (half of {len(ratios)} pieces {low:.2f} to {high:.2f}); "
         f"in equal processor time of the nodes {alone.used_s['nodes'] / followed.used_s['nodes']:.2f}\n"
