@@ -10,6 +10,7 @@ from matchengine.exchange.door import NEWEST_LEVEL
 from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.feeds.history import HISTORY_BATCHES, HISTORY_BYTES, AppliedBatch, History
+from matchengine.feeds.phase_changes import BegunPhase, PhaseChanges
 from matchengine.feeds.positions import Bookings, changed_bookings
 from matchengine.raft.types import Entry
 from matchengine.state_machine import Execution, finish
@@ -74,6 +75,7 @@ class RecordedExchange(ExchangeStateMachine):
         super().__init__(seed, is_recorded=True)
         self.history = History(history_bytes, history_batches)
         self.bookings = Bookings()
+        self.phases = PhaseChanges()
 
     def apply(self, entries: Sequence[Entry]) -> list[bytes]:
         """See :class:`ExchangeStateMachine`."""
@@ -82,12 +84,14 @@ class RecordedExchange(ExchangeStateMachine):
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
         self.history.is_current = False
+        self.phases.reach(entry.index - 1)
         changed = changed_bookings(entry.data, self.engine)
         return _RecordedExecution(self, entry.index, self._begin(entry), changed)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :meth:`MatchingEngine.restore`."""
         self.history.is_current = False
+        self.phases = PhaseChanges(is_restored=True)
         super().restore(chunks)
         self.history.restored(self.engine.time)
 
@@ -117,5 +121,9 @@ class _RecordedExecution:
         notices = engine.take_notices() if answer else ()
         if self._changed_bookings:
             exchange.bookings.change(self._changed_bookings, engine.totals()[2])
+        for number, phase in engine.take_phases():
+            instrument = engine.instrument(number)
+            assert instrument is not None
+            exchange.phases.add(instrument.symbol, BegunPhase(self._index, engine.time, phase))
         exchange.history.add(AppliedBatch(self._index, engine.time, notices, answer, engine.take_updates()))
         return chunks

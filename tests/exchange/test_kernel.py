@@ -477,7 +477,7 @@ def test_phases_that_begin_together_are_found_without_a_search_for_each(monkeypa
 
 @pytest.mark.parametrize("seed", range(3))
 def test_the_next_phase_is_that_of_the_first_instrument_with_the_earliest_time(seed):
-    chance, rules = random.Random(seed), PLAIN[f"{KERNEL}.instrument_rules"].InstrumentRules()
+    chance, rules = random.Random(seed), PLAIN[f"{KERNEL}.instrument_rules"].InstrumentRules(False)
     for _ in range(6):
         rules.open_book()
     for time in range(1, 300):

@@ -11,6 +11,7 @@ from matchengine.client import feeds
 from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.errors import RefusedError
 from matchengine.exchange_machine import RecordedExchange
+from matchengine.feeds import phase_changes
 from matchengine.service import instrument_status
 from matchengine.sessions import SessionMachine
 from matchengine.v1 import exchange_pb2 as pb
@@ -145,6 +146,39 @@ async def test_what_an_auction_would_do_is_told_again_when_it_changes(trading):
         status = await anext(statuses)
         assert (status.auction_price, status.auction_quantity) == ("1.00", "3.0")
         assert (status.surplus, status.surplus_side) == ("2.0", pb.SIDE_SELL)
+
+
+@pytest.mark.timeout(60)
+@pytest.mark.usefixtures("only_changes")
+async def test_each_phase_is_told_once_however_short_it_was(trading):
+    async with trading(level=2) as (client, reader):
+        async with aclosing(reader.follow_status("ACME")) as statuses:
+            first = await anext(statuses)
+        for phase in (pb.PHASE_HALTED, pb.PHASE_HALTED, pb.PHASE_CONTINUOUS):
+            await client.set_rules("ACME", phase=phase)
+        async with aclosing(reader.follow_status("ACME", after=first.sequence)) as statuses:
+            assert told(await anext(statuses)) == (False, [pb.PHASE_HALTED, pb.PHASE_CONTINUOUS])
+            await client.set_rules("ACME", phase=pb.PHASE_CLOSED)
+            assert told(await anext(statuses)) == (False, [pb.PHASE_CLOSED])
+
+
+@pytest.mark.timeout(60)
+@pytest.mark.usefixtures("only_changes")
+@pytest.mark.parametrize("is_restored", [False, True])
+async def test_phases_that_a_node_has_forgotten_are_told_as_a_gap(trading, exchange_node, monkeypatch, is_restored):
+    async with trading(level=2) as (client, reader):
+        await client.set_rules("ACME", phase=pb.PHASE_HALTED)
+        if is_restored:
+            exchange_node.machine.inner.restore(list(exchange_node.machine.inner.snapshot()))
+        else:
+            monkeypatch.setattr(phase_changes, "MOST_CHANGES", 1)
+        await client.set_rules("ACME", phase=pb.PHASE_CLOSED)
+        async with aclosing(reader.follow_status("ACME", after=0)) as statuses:
+            assert [told(await anext(statuses)) for _ in range(2)] == [(True, []), (False, [pb.PHASE_CLOSED])]
+
+
+def told(status):
+    return status.gap, [change.phase for change in status.phase_changes]
 
 
 async def test_those_who_trade_anonymously_are_shown_to_operators_only(trading, exchange_node):

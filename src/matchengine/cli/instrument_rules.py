@@ -213,7 +213,7 @@ def status(
                 return
             known: pb.InstrumentStatusResponse | None = None
             async for found in reader.follow_status(symbol):
-                if known is None or _facts(found) != _facts(known):
+                if known is None or found.phase_changes or _facts(found) != _facts(known):
                     _show(found, json=json)
                 known = found
 
@@ -223,7 +223,8 @@ def status(
 
 def _facts(status: pb.InstrumentStatusResponse) -> dict[str, Any]:
     """Everything but the moment."""
-    return {field.name: value for field, value in status.ListFields() if field.name not in ("index", "exchange_time")}
+    moment = ("index", "exchange_time", "sequence", "phase_changes", "gap")
+    return {field.name: value for field, value in status.ListFields() if field.name not in moment}
 
 
 def _show(status: pb.InstrumentStatusResponse, *, json: bool) -> None:
@@ -236,8 +237,13 @@ def _show(status: pb.InstrumentStatusResponse, *, json: bool) -> None:
     console().print(table)
 
 
+def _phase_name(phase: int) -> str:
+    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", " ")
+
+
 def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
-    rows = [("phase", pb.Phase.Name(status.rules.phase).removeprefix("PHASE_").lower().replace("_", " "))]
+    rows = [("phase", _phase_name(status.rules.phase))]
+    rows += [(f"began at {clock(each.exchange_time)}", _phase_name(each.phase)) for each in status.phase_changes]
     if status.phase_ends:
         rows.append(("ends at", clock(status.phase_ends)))
     if status.last_price:

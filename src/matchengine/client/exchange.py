@@ -269,9 +269,13 @@ class ExchangeReader:
         """
         return SharedReports(self._nodes, leader)
 
-    def follow_status(self, symbol: str) -> AsyncGenerator[pb.InstrumentStatusResponse]:
-        """As :meth:`instrument_status`, again after each change, and every few seconds."""
-        return statuses(self._nodes, symbol)
+    def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
+        """As :meth:`instrument_status`, again after each change, and every few seconds.
+
+        ``phase_changes`` has each phase once that has begun behind the ``sequence`` that is given as ``after``, by
+        default from now on.  ``gap`` is set if no node knows all of them.
+        """
+        return statuses(self._nodes, symbol, after)
 
     async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
         """Each open order of the account, then each order again after every change.

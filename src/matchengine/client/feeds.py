@@ -236,14 +236,15 @@ async def reports(nodes: FeedNodes, account: int, after: int | None) -> AsyncGen
                 yield report
 
 
-async def statuses(nodes: FeedNodes, symbol: str) -> AsyncGenerator[pb.InstrumentStatusResponse]:
+async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
     """The status of an instrument, again after each change."""
 
-    def open_stream(stub: FeedsStub, _after: int | None) -> Any:
-        return stub.InstrumentStatus(pb.InstrumentStatusRequest(symbol=symbol))
+    def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
+        return stub.InstrumentStatus(pb.InstrumentStatusRequest(symbol=symbol, after=sequence))
 
-    async with aclosing(nodes.stream(open_stream, lambda: None)) as responses:
+    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
+            after = response.sequence or after  # older nodes tell no changes
             yield response
 
 

@@ -104,6 +104,11 @@ class MatchingEngine(Door):
         """Reports about orders that ended by time before the last batch, in the form of an answer; usually empty."""
         return self._kernel.take_notices()
 
+    def take_phases(self) -> list[tuple[int, int]]:
+        """(instrument, phase) for each phase that has begun since the last call; as :meth:`take_updates`."""
+        begun = self._kernel.take_phases()
+        return list(zip(begun[::2], begun[1::2], strict=True)) if begun else []
+
     def next_end(self) -> int:
         """When the next order ends, or something else comes about by time, in nanoseconds, or 0."""
         return self._kernel.next_end()

@@ -20,7 +20,7 @@ from matchengine.service.errors import abort, streaming, unary
 from matchengine.service.executions import Executions
 from matchengine.service.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
 from matchengine.service.grants import require_account
-from matchengine.service.instrument_status import InstrumentStatuses
+from matchengine.service.instrument_status import InstrumentStatuses, with_phase_changes
 from matchengine.service.level_changes import LevelChanges
 from matchengine.service.level_checks import require_level
 from matchengine.service.many_reports import ManyReportsStream
@@ -50,6 +50,7 @@ class FeedsService(FeedsServicer):
 
     def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
         self._node = node
+        self._exchange = exchange
         self._followers = Followers(node, exchange)
         self._levels = LevelChanges(node, self._followers)
         self._orders = OrderChanges(node, self._followers)
@@ -155,10 +156,14 @@ class FeedsService(FeedsServicer):
         instrument = await self._instrument(request.symbol)
         async with self._followers.counted():
             status, mark = await self._statuses.now(instrument)
-            await send(status)
-            while not engine_of(self._node).is_delisted(instrument.number):
+            after = request.after if request.HasField("after") else status.index
+            while True:
+                for response in with_phase_changes(status, self._exchange.phases, after):
+                    await send(response)
+                    after = response.sequence
+                if status.instrument.delisted:
+                    return
                 status, mark = await self._statuses.change(instrument, mark)
-                await send(status)
 
     async def _send_trades(
         self,

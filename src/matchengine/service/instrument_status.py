@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from contextvars import Context
 from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
@@ -10,12 +11,13 @@ from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.types import Phase, Rule
 from matchengine.service.followers import QUIET_S
 from matchengine.service.instrument_rules import wire_rules
-from matchengine.service.node_exchange import engine_of
+from matchengine.service.node_exchange import engine_of, recorded_exchange_of
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.feeds.phase_changes import PhaseChanges
     from matchengine.runtime.raft_node import RaftNode
 
 #: How often a node looks for changes, in seconds.
@@ -38,7 +40,9 @@ class InstrumentStatuses:
         """The status after all that was committed before the call, and its mark for :meth:`change`."""
         index = await self._node.read_index()
         engine = engine_of(self._node)
-        mark = self._mark(instrument.number)
+        if (exchange := recorded_exchange_of(self._node)) is not None:
+            exchange.phases.reach(index)
+        mark = self._mark(instrument)
         if engine.rule(instrument.number, Rule.PHASE) == Phase.CONTINUOUS:
             status = _status(engine, instrument)
         else:
@@ -66,19 +70,38 @@ class InstrumentStatuses:
             change.exception()  # otherwise asyncio complains if all clients have gone
 
     async def _next(self, instrument: Instrument) -> tuple[pb.InstrumentStatusResponse, Mark]:
-        number = instrument.number
         for _ in range(round(QUIET_S / _LOOK_S)):
             await asyncio.sleep(_LOOK_S)
-            if self._heard[number] != {self._mark(number)}:
+            if self._heard[instrument.number] != {self._mark(instrument)}:
                 break
         return await self.now(instrument)
 
-    def _mark(self, number: int) -> Mark:
+    def _mark(self, instrument: Instrument) -> Mark:
         """Outside of continuous trading, each order may change the status."""
-        engine = engine_of(self._node)
+        engine, exchange, number = engine_of(self._node), recorded_exchange_of(self._node), instrument.number
         rules = tuple(engine.rule(number, rule) for rule in Rule if rule not in (Rule.TOP_BID, Rule.TOP_ASK))
         is_continuous = engine.rule(number, Rule.PHASE) == Phase.CONTINUOUS
-        return (*rules, engine.day_statistics(number).volume if is_continuous else engine.book_sequence(number))
+        trading = engine.day_statistics(number).volume if is_continuous else engine.book_sequence(number)
+        # A phase may have begun and ended between two looks.
+        return (*rules, trading, 0 if exchange is None else exchange.phases.newest(instrument.symbol))
+
+
+def with_phase_changes(
+    status: pb.InstrumentStatusResponse, phases: PhaseChanges, after: int
+) -> Iterator[pb.InstrumentStatusResponse]:
+    """Copies of ``status`` for a client that knows the changes up to ``after``: one for a gap, one with the changes."""
+    symbol = status.instrument.symbol
+    known_after = phases.known_after(symbol, status.index)
+    # Clients of an instrument share a status, which may be older than the first one of this client.
+    told = pb.InstrumentStatusResponse(sequence=max(after, status.index))
+    told.MergeFrom(status)
+    for index, time, phase in phases.between(symbol, max(after, known_after), status.index):
+        told.phase_changes.add(phase=cast("pb.Phase", phase), index=index, exchange_time=time)
+    if after < known_after:
+        gap = pb.InstrumentStatusResponse(sequence=known_after, gap=True)
+        gap.MergeFrom(status)
+        yield gap
+    yield told
 
 
 def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instrument:

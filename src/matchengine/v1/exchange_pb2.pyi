@@ -653,13 +653,25 @@ class AccountResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class InstrumentStatusRequest(_message.Message):
-    __slots__ = ("symbol",)
+    __slots__ = ("symbol", "after")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
     symbol: str
-    def __init__(self, symbol: _Optional[str] = ...) -> None: ...
+    after: int
+    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
+
+class PhaseChange(_message.Message):
+    __slots__ = ("phase", "index", "exchange_time")
+    PHASE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    phase: Phase
+    index: int
+    exchange_time: int
+    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class InstrumentStatusResponse(_message.Message):
-    __slots__ = ("rules", "phase_ends", "last_price", "auction_price", "auction_quantity", "surplus", "surplus_side", "index", "exchange_time", "open", "high", "low", "volume", "instrument")
+    __slots__ = ("rules", "phase_ends", "last_price", "auction_price", "auction_quantity", "surplus", "surplus_side", "index", "exchange_time", "open", "high", "low", "volume", "instrument", "phase_changes", "sequence", "gap")
     RULES_FIELD_NUMBER: _ClassVar[int]
     PHASE_ENDS_FIELD_NUMBER: _ClassVar[int]
     LAST_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -674,6 +686,9 @@ class InstrumentStatusResponse(_message.Message):
     LOW_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
+    PHASE_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    GAP_FIELD_NUMBER: _ClassVar[int]
     rules: InstrumentRules
     phase_ends: int
     last_price: str
@@ -688,7 +703,10 @@ class InstrumentStatusResponse(_message.Message):
     low: str
     volume: str
     instrument: Instrument
-    def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ...) -> None: ...
+    phase_changes: _containers.RepeatedCompositeFieldContainer[PhaseChange]
+    sequence: int
+    gap: bool
+    def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., phase_changes: _Optional[_Iterable[_Union[PhaseChange, _Mapping]]] = ..., sequence: _Optional[int] = ..., gap: _Optional[bool] = ...) -> None: ...
 
 class Instrument(_message.Message):
     __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted")

@@ -46,7 +46,7 @@ class Books:
         self.queues: Final = Queues(self.orders, self.levels)
         # Names and accounts are hashed with parts of one secret seed.
         self.sequences: Final = Sequences(self.names.c)
-        self.rules: Final = InstrumentRules()
+        self.rules: Final = InstrumentRules(is_recorded)
         self.ledger: Final = Ledger(self.sequences, self.rules)
         self.reports: Final = Reports(self.sequences, self.ledger)
         self.updates: Final = BookUpdates()

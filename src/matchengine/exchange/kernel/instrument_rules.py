@@ -49,7 +49,7 @@ RULES: Final = 40
 class InstrumentRules:
     """A number for each instrument and rule, 0 where none is set; and when the next phases begin."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_recorded: bool) -> None:
         #: The value of a rule is at RULES * instrument + rule.
         self.values: vec[i64] = vec[i64]([0] * RULES)
         #: Whether any rule was ever set.  Without rules, an order costs one comparison here.
@@ -61,6 +61,9 @@ class InstrumentRules:
         self.next_due: i64 = 0
         self.first_due: i64 = 0
         self.steps: Final = PriceSteps()
+        #: The instrument and the phase of each change that has not been taken yet, if changes are recorded.
+        self.is_recorded: Final = is_recorded
+        self.begun: list[int] = []
 
     def open_book(self) -> None:
         """Make room for the next instrument."""
@@ -118,6 +121,9 @@ class InstrumentRules:
 
     def begin_phase(self, instrument: i64, phase: i64, time: i64) -> None:
         """Note the new phase, and when it ends if it does so by itself."""
+        if self.is_recorded and phase != self.get(instrument, PHASE):
+            self.begun.append(int(instrument))
+            self.begun.append(int(phase))
         self.set(instrument, PHASE, phase)
         # Without a time, the auction lasts until a command ends it.
         lasts = self.get(instrument, AUCTION_TIME) if phase == VOLATILITY_AUCTION else 0

@@ -143,6 +143,12 @@ class Kernel:
         self._books.notices = ()
         return notices
 
+    def take_phases(self) -> list[int]:
+        """The instrument and the phase of each change since the last call, in turn; empty unless they are recorded."""
+        begun = self._books.rules.begun
+        self._books.rules.begun = []
+        return begun
+
     def next_end(self) -> int:
         """When the next order ends, or something else comes about by time, or 0."""
         return self._books.next_end()
