@@ -12,18 +12,17 @@ import time
 from pathlib import Path
 
 from benchmarks.cluster import cpu_s, running_cluster
-from benchmarks.flow import BATCH, list_pass, load_normal_closed, send_listed_pass
+from benchmarks.flow import BATCH, list_pass, load_normal_closed, pieces_of_passes, send_batches
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
-from matchengine.exchange.layout import COMMAND
 from matchengine.security.authority import found_authority
 from matchengine.security.identity import AccessRole, Identity
 
-SECONDS = 60.0
-PIECE_BYTES = 50 * BATCH * COMMAND.size
+#: Batches of a piece: many times the window of a client, so that the load lasts.
+PIECE = 249
 #: The first pieces warm up both clusters.
 WARM_UP = 2
-PASS = 2
+PASSES = 8
 
 
 async def main(data: Path) -> None:
@@ -55,23 +54,20 @@ async def _measure(
 ) -> list[list[tuple[float, float]]]:
     """For each piece and cluster, the time and the processor time of client and nodes, in microseconds a message."""
     for _, client in clusters:
-        await list_pass(client, PASS)
+        for number in range(2, PASSES + 2):
+            await list_pass(client, number)
     pieces: list[list[tuple[float, float]]] = []
-    end = time.monotonic() + SECONDS
-    for start in range(0, len(commands), PIECE_BYTES):
-        piece = commands[start : start + PIECE_BYTES]
+    for batches in pieces_of_passes(commands, PASSES, PIECE):
         taken = [(0.0, 0.0)] * 2
         # Each cluster is the first for every other piece.
         for which in (0, 1) if len(pieces) % 2 else (1, 0):
             cluster, client = clusters[which]
             nodes = [node.pid for node in cluster.nodes]
             began, ran_s = time.perf_counter(), time.process_time() + cpu_s(nodes)
-            messages = await send_listed_pass(client, piece, PASS)
+            await send_batches(client, batches)
             ran_s = time.process_time() + cpu_s(nodes) - ran_s
-            taken[which] = (1e6 * (time.perf_counter() - began) / messages, 1e6 * ran_s / messages)
+            taken[which] = (1e6 * (time.perf_counter() - began) / (PIECE * BATCH), 1e6 * ran_s / (PIECE * BATCH))
         pieces.append(taken)
-        if time.monotonic() > end:
-            break
     return pieces[WARM_UP:]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from matchengine.client.exchange import ExchangeClient
@@ -67,6 +67,14 @@ def batches_of_pass(commands: bytes, number: int) -> Iterator[bytes]:
         yield BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, len(body) // COMMAND.size) + body
 
 
+def pieces_of_passes(commands: bytes, passes: int, size: int) -> Iterator[list[bytes]]:
+    """Pieces of ``size`` full batches, of so many passes from number 2 on; the rest of each pass is left out."""
+    for number in range(2, passes + 2):
+        batches = list(batches_of_pass(commands, number))
+        for end in range(size, len(batches), size):
+            yield batches[end - size : end]
+
+
 async def send_pass(client: ExchangeClient, commands: bytes, number: int) -> int:
     """List the instrument of a pass and send it; returns the number of messages."""
     await list_pass(client, number)
@@ -84,9 +92,14 @@ async def list_pass(client: ExchangeClient, number: int) -> str:
 
 async def send_listed_pass(client: ExchangeClient, commands: bytes, number: int) -> int:
     """Send one pass and wait for its last answer; returns the number of messages."""
+    await send_batches(client, batches_of_pass(commands, number))
+    return len(commands) // COMMAND.size
+
+
+async def send_batches(client: ExchangeClient, batches: Iterable[bytes]) -> None:
+    """Send the batches and wait for the last answer."""
     last: asyncio.Future[SubmitResponse] | None = None
-    for batch in batches_of_pass(commands, number):
+    for batch in batches:
         last = await client.submit(batch)
     if last is not None and (await last).status != SESSION_STATUS_OK:
-        raise SystemExit(f"pass {number}: {last.result().status}")
-    return len(commands) // COMMAND.size
+        raise SystemExit(f"the last batch has the status {last.result().status}")

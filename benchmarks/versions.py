@@ -16,11 +16,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from benchmarks.exchange_bench import generated_flow
-from benchmarks.flow import BATCH, batches_of_pass, load_normal_closed
+from benchmarks.flow import BATCH, load_normal_closed, pieces_of_passes
 
 ROOT = Path(__file__).resolve().parents[1]
 #: Batches of a piece.  Through nodes, many times the window of a client.
-PIECE = {"process": 50, "nodes": 333}
+PIECE = {"process": 50, "nodes": 249}
 
 
 def main(data: Path, older: Path | None, rounds: int) -> None:
@@ -46,21 +46,14 @@ def measure(checkouts: tuple[Path, Path], way: str, commands: bytes, passes: int
     with contextlib.ExitStack() as stack:
         file = Path(stack.enter_context(tempfile.TemporaryDirectory()), "piece")
         senders = [stack.enter_context(_sender(checkout, way, file, passes)) for checkout in checkouts]
-        for piece in _pieces(commands, passes, PIECE[way]):
-            file.write_bytes(piece)
+        for piece in pieces_of_passes(commands, passes, PIECE[way]):
+            file.write_bytes(b"".join(piece))
             found = [0.0, 0.0]
             for which in (0, 1) if len(rates) % 2 else (1, 0):
                 print(PIECE[way], file=senders[which].stdin, flush=True)
                 found[which] = PIECE[way] * BATCH / float(senders[which].stdout.readline())
             rates.append(found)
     return rates[1:]
-
-
-def _pieces(commands: bytes, passes: int, size: int) -> Iterator[bytes]:
-    for number in range(2, passes + 2):
-        batches = list(batches_of_pass(commands, number))
-        for end in range(size, len(batches), size):  # without the last batch, which may be shorter
-            yield b"".join(batches[end - size : end])
 
 
 @contextlib.contextmanager
