@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -18,6 +19,7 @@ from matchengine.security.method_roles import _METHODS, least_role
 from matchengine.service import exchange_services, machine_services, serve
 from matchengine.sessions import SessionMachine
 from matchengine.v1.machine_pb2 import CloseSessionRequest
+from matchengine.wire import raft_transport_pb2
 
 DENIED, UNAVAILABLE = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAVAILABLE
 
@@ -39,6 +41,13 @@ TRADER = {
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
 NODE_ONLY = ("/RaftTransport/", "/matchengine.v1.Peer/", "/matchengine.v1.Quiescence/")
+#: HashiCorp's process serves these itself, so there they are not hollow.
+TRANSPORT = {
+    f"/RaftTransport/{method.name}": SimpleNamespace(
+        request_streaming=method.client_streaming, response_streaming=method.server_streaming
+    )
+    for method in raft_transport_pb2.DESCRIPTOR.services_by_name["RaftTransport"].methods
+}
 
 
 class Hollow:
@@ -87,14 +96,16 @@ async def silence(answered):
     yield
 
 
-async def code_of(channel, path, handler, request=b""):
-    """The status of a call."""
+async def code_of(channel, path, handler, *, is_silent=True):
+    """The status of a call.  A stream of requests has none, and stays open if it ``is_silent``."""
     # "stream_unary" and so on, as gRPC names the kinds of methods.
     kind = "_".join(
         "stream" if streams else "unary" for streams in (handler.request_streaming, handler.response_streaming)
     )
     answered = asyncio.Event()
-    call = getattr(channel, kind)(path)(silence(answered) if handler.request_streaming else request, timeout=20)
+    if not is_silent:
+        answered.set()
+    call = getattr(channel, kind)(path)(silence(answered) if handler.request_streaming else b"", timeout=20)
     try:
         if handler.response_streaming:
             async for _ in call:
@@ -115,7 +126,7 @@ def connect(address, folder: Path, trusted: Path):
     return grpc.aio.secure_channel(address, credentials, (("grpc.ssl_target_name_override", ANY_NODE),))
 
 
-async def called(services, certificates, folder, monkeypatch, callers):
+async def called(services, certificates, folder, monkeypatch, callers, **engine):
     """The status of every method for every caller."""
     found = []
 
@@ -126,22 +137,27 @@ async def called(services, certificates, folder, monkeypatch, callers):
     real = raft_node.services_of
     monkeypatch.setattr(raft_node, "services_of", hollow_services)
     (address,) = free_addresses(1)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=certificates / "ours" / "a")
+    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=certificates / "ours" / "a", **engine)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),))
     await node.start()
     try:
-        codes = {}
+        codes, methods = {}, TRANSPORT | found[0].methods
         for caller in callers:
             async with connect(address, certificates / caller if caller else Path(), certificates / "ours") as channel:
-                codes[caller] = {path: await code_of(channel, path, each) for path, each in found[0].methods.items()}
+                codes[caller] = {
+                    path: await code_of(channel, path, each, is_silent=caller != "ours/b")
+                    for path, each in methods.items()
+                }
         async with grpc.aio.insecure_channel(address) as channel:
-            codes["plain"] = {path: await code_of(channel, path, each) for path, each in found[0].methods.items()}
+            codes["plain"] = {path: await code_of(channel, path, each) for path, each in methods.items()}
         return codes
     finally:
         await node.stop()
 
 
-def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(certificates, tmp_path, monkeypatch):
+def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
+    certificates, tmp_path, monkeypatch, engine
+):
     roles = {
         "ours/vera": AccessRole.VIEWER,
         "ours/tom": AccessRole.TRADER,
@@ -149,7 +165,7 @@ def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
         "ours/b": AccessRole.NODE,
     }
     strangers = ("", "theirs/ada", "theirs/b", "ours/ended")
-    codes = asyncio.run(called(exchange_services, certificates, tmp_path, monkeypatch, (*roles, *strangers)))
+    codes = asyncio.run(called(exchange_services, certificates, tmp_path, monkeypatch, (*roles, *strangers), **engine))
     assert len(codes["ours/b"]) > 55
     for stranger in (*strangers, "plain"):
         assert set(codes[stranger].values()) == {UNAVAILABLE}
@@ -157,7 +173,8 @@ def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
         assert {path for path, code in codes[caller].items() if code is not DENIED} == {
             path for path in codes[caller] if expected(path) <= role
         }
-        assert set(codes[caller].values()) <= {grpc.StatusCode.OK, DENIED}
+        assert {code for path, code in codes[caller].items() if path not in TRANSPORT} <= {grpc.StatusCode.OK, DENIED}
+        assert UNAVAILABLE not in codes[caller].values()
 
 
 def expected(path):

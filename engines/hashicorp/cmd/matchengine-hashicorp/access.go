@@ -91,6 +91,10 @@ func checkStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo,
 	if server == nil {
 		return handle(server, stream)
 	}
+	// Before the first message, or a client could keep streams open by sending none.
+	if err := check(stream.Context(), nil); err != nil {
+		return err
+	}
 	return handle(server, checkedStream{stream})
 }
 

@@ -66,5 +66,5 @@ func runBridged(s settings, b *bridge) (err error) {
 	server := grpc.NewServer(slices.Concat(access.serverOptions, services.serverOptions(), refuseMalformed())...)
 	node.transport.Register(server)
 	b.serve(node.raft)
-	return server.Serve(socket)
+	return server.Serve(limitConnections(socket, s.connections))
 }

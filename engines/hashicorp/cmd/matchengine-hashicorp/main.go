@@ -34,6 +34,7 @@ type settings struct {
 	bootstrap         bool
 	snapshotThreshold uint64
 	trailingLogs      uint64
+	connections       uint64
 	bridge            string
 	listen            string
 	tls               string
@@ -69,6 +70,7 @@ func parse(arguments []string) (settings, error) {
 	flags.DurationVar(&s.patience, "patience", 2*defaults.ElectionTimeout, "silence of that process after which a leader hands over")
 	flags.Uint64Var(&s.snapshotThreshold, "snapshot_threshold", 8192, "entries after which a snapshot is taken")
 	flags.Uint64Var(&s.trailingLogs, "trailing_logs", 10240, "entries that stay in the log behind a snapshot")
+	flags.Uint64Var(&s.connections, "connections", 4096, "most connections of clients and peers")
 	if err := flags.Parse(arguments); err != nil {
 		return s, err
 	}

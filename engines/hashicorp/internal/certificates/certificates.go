@@ -62,6 +62,8 @@ func (f *Folder) Server() *tls.Config {
 				Certificates: []tls.Certificate{now.own},
 				ClientCAs:    now.trusted,
 				ClientAuth:   tls.RequireAndVerifyClientCert,
+				// A client that resumes a session does not show its certificate again, whose authority may be retired.
+				SessionTicketsDisabled: true,
 			}, nil
 		},
 	}

@@ -55,6 +55,7 @@ def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path)
         "address": config.address,
         "listen": config.listen_address,
         "tls": config.tls,
+        "connections": config.connections,
         "raft_data_dir": data,
         "raft_bootstrap": str(config.bootstrap).lower(),
         "heartbeat_timeout": f"{timing.heartbeat_timeout_ms}ms",

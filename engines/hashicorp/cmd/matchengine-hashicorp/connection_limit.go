@@ -1,0 +1,91 @@
+package main
+
+import (
+	"cmp"
+	"log"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// limitedListener ends connections when there are too many, by the rule of runtime/connection_limit.py: those that have
+// sent the least go first.  To refuse new ones instead would let idle connections lock peers out.
+type limitedListener struct {
+	net.Listener
+	limit    int
+	open     sync.Map // of *countedConnection
+	count    atomic.Int64
+	loggedAt time.Time
+}
+
+// limitConnections allows the wanted number, or half of the files that this process may open if that is less.
+func limitConnections(socket net.Listener, wanted uint64) *limitedListener {
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
+		wanted = min(wanted, uint64(files.Cur)/2)
+	}
+	return &limitedListener{Listener: socket, limit: int(wanted)}
+}
+
+// Accept implements net.Listener, for one goroutine.
+func (l *limitedListener) Accept() (net.Conn, error) {
+	accepted, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	if l.count.Load() >= int64(l.limit) {
+		l.makeRoom()
+	}
+	connection := &countedConnection{Conn: accepted, listener: l, began: time.Now()}
+	l.open.Store(connection, nil)
+	l.count.Add(1)
+	return connection, nil
+}
+
+// makeRoom frees an eighth of the limit.  Of equal connections the oldest goes: a new one has had no time to send.
+func (l *limitedListener) makeRoom() {
+	type seen struct {
+		*countedConnection
+		bytes int64 // a copy, which does not change during the sort
+	}
+	var all []seen
+	l.open.Range(func(key, _ any) bool {
+		connection := key.(*countedConnection)
+		all = append(all, seen{connection, connection.received.Load()})
+		return true
+	})
+	slices.SortFunc(all, func(a, b seen) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), a.began.Compare(b.began)) })
+	surplus := all[:max(0, len(all)-l.limit*7/8)]
+	for _, connection := range surplus {
+		_ = connection.Close()
+	}
+	if time.Since(l.loggedAt) >= time.Second {
+		l.loggedAt = time.Now()
+		log.Printf("ended %d idle connections: the limit is %d", len(surplus), l.limit)
+	}
+}
+
+type countedConnection struct {
+	net.Conn
+	listener *limitedListener
+	began    time.Time
+	received atomic.Int64
+}
+
+// Read implements net.Conn.
+func (c *countedConnection) Read(data []byte) (int, error) {
+	count, err := c.Conn.Read(data)
+	c.received.Add(int64(count))
+	return count, err
+}
+
+// Close implements net.Conn.
+func (c *countedConnection) Close() error {
+	if _, wasOpen := c.listener.open.LoadAndDelete(c); wasOpen {
+		c.listener.count.Add(-1)
+	}
+	return c.Conn.Close()
+}
