@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from matchengine.errors import RefusedError
@@ -54,3 +56,24 @@ def test_an_authority_whose_key_is_another_signs_nothing_and_can_be_replaced(aut
     assert (folder / "a" / "tls.crt").read_bytes() == earlier
     authority_module.found_authority(folder, 30, renew=True)
     assert read_credentials(folder / "a").identity == NODE
+
+
+def test_each_file_is_durable_before_the_next_is_written(authority_module, tmp_path, monkeypatch):
+    synced, made = [], tmp_path / "certs"
+    monkeypatch.setattr(os, "fsync", lambda handle: synced.append(os.fstat(handle).st_ino))
+    authority_module.found_authority(made, 30)
+    assert synced == [path.stat().st_ino for path in (tmp_path, made / "ca.crt", made, made / "ca.key", made)]
+
+
+@pytest.mark.parametrize(
+    ("name", "host"),
+    [
+        ("fix", "nodes.matchengine"),
+        ("fix", "a.Nodes.matchengine."),
+        ("fix", "*.matchengine"),
+        ("nodes.matchengine", "::1"),
+    ],
+)
+def test_a_client_that_listens_cannot_pass_for_a_node(authority_module, folder, name, host):
+    with pytest.raises(ValueError, match="could stand for a node"):
+        authority_module.Authority(folder).issue(Identity(AccessRole.VIEWER, name), (host,), 30)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import ssl
 import time
 from types import SimpleNamespace
@@ -16,6 +17,7 @@ from matchengine.fix.messages import DICTIONARY
 from matchengine.fix.times import format_time
 from matchengine.security.contexts import server_contexts
 from matchengine.security.folder import AUTHORITIES, CERTIFICATE, KEY, TlsFolder
+from matchengine.security.identity import AccessRole, Identity
 
 
 class FixGateway:
@@ -48,7 +50,6 @@ class FixGateway:
 async def log_on(address, ours, folder, name):
     """The type of the answer to a Logon as ``name`` with the certificate in ``folder``, or "" for none."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
     context.load_verify_locations(ours / AUTHORITIES)
     context.load_cert_chain(folder / CERTIFICATE, folder / KEY)
     reader, writer = await asyncio.open_connection(*address, ssl=context)
@@ -64,14 +65,21 @@ async def log_on(address, ours, folder, name):
     return "".join(message.type for message in Decoder().feed(answer))
 
 
+@pytest.fixture
+def listener(authority_module, certificates, tmp_path):
+    """The certificate of the gateway, with the least role."""
+    authority = authority_module.Authority(shutil.copytree(certificates / "ours", tmp_path / "ours"))
+    return authority.issue(Identity(AccessRole.VIEWER, "gateway"), ("127.0.0.1",), 30)
+
+
 @pytest.mark.parametrize(
     ("folder", "name", "answer"),
     [("ours/tom", "tom", "A"), ("ours/tom", "eve", ""), ("ours/vera", "vera", ""), ("theirs/tom", "tom", "")],
 )
-def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, folder, name, answer):
+def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, folder, name, answer):
     async def run():
         gateway = FixGateway()
-        context = server_contexts(TlsFolder(certificates / "ours" / "a"))()
+        context = server_contexts(TlsFolder(listener))()
         server = await asyncio.get_running_loop().create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context)
         address = server.sockets[0].getsockname()
         try:

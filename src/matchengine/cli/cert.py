@@ -89,7 +89,7 @@ def node(id: str, /, *hosts: str, dir: Folder = _FOLDER, days: Days = 365) -> in
 def client(
     name: str,
     /,
-    *,
+    *hosts: str,
     role: Literal["viewer", "trader", "admin"],
     dir: Folder = _FOLDER,  # noqa: A002
     days: Days = 365,
@@ -102,11 +102,13 @@ def client(
     ----------
     name
         The client's name.
+    hosts
+        Names and addresses at which it listens, if it is a gateway.
     role
         What it may do: `viewer` reads market data, `trader` also trades, `admin` also changes instruments and members.
 
     """
-    return _issue(Identity(AccessRole[role.upper()], name), (), dir, days)
+    return _issue(Identity(AccessRole[role.upper()], name), hosts, dir, days)
 
 
 def _issue(identity: Identity, hosts: tuple[str, ...], folder: Path, days: int) -> int:

@@ -69,7 +69,7 @@ class Authority:
         given = hosts or (known[1] if known is not None else ())
         key = ec.generate_private_key(ec.SECP256R1())
         certificate = self._sign(identity, key, given, days)
-        folder.mkdir(mode=0o700, exist_ok=True)
+        _make_folder(folder)
         _write(folder / AUTHORITIES, _pem(self.certificates))
         _write(folder / KEY, _secret(key), mode=0o600)
         _write(folder / CERTIFICATE, _pem([certificate]))
@@ -82,6 +82,10 @@ class Authority:
         purposes = [ExtendedKeyUsageOID.CLIENT_AUTH]
         if identity.role is AccessRole.NODE:
             names += map(x509.DNSName, (host_of(identity.name), ANY_NODE))
+            purposes.append(ExtendedKeyUsageOID.SERVER_AUTH)
+        elif hosts:
+            # Some programs take the name of a certificate for one of its hosts.
+            _check_not_of_nodes((identity.name, *hosts))
             purposes.append(ExtendedKeyUsageOID.SERVER_AUTH)
         names += map(_host, hosts)
         signer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
@@ -138,7 +142,7 @@ def found_authority(folder: Path, days: int, *, renew: bool = False) -> Authorit
         .add_extension(_usage(signs=True), critical=True)
         .sign(key, hashes.SHA256())
     )
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    _make_folder(folder)
     # The key comes last: if this is interrupted, the earlier authority still signs, and can be renewed again.  Without
     # an earlier one the folder has no authority yet, and can be given one.
     _distribute(folder, [certificate, *before])
@@ -216,6 +220,13 @@ def _usage(*, signs: bool) -> x509.KeyUsage:
     )
 
 
+def _check_not_of_nodes(hosts: Sequence[str]) -> None:
+    """Raise ValueError for a host with which a client could pass for a node."""
+    for host in hosts:
+        if "*" in host or f".{host.lower().rstrip('.')}".endswith(f".{ANY_NODE}"):
+            raise ValueError(f"hosts: {host!r} could stand for a node; a client has no `*` and no name in {ANY_NODE}")
+
+
 def _host(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(host.strip("[]")))
@@ -232,9 +243,30 @@ def _secret(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def _write(path: Path, data: bytes, mode: int = 0o644) -> None:
-    """Replace a file at once, so that a node that reads it meanwhile gets the old or the new one."""
+    """Replace a file at once, so that a node that reads it meanwhile gets the old or the new one.
+
+    It is durable on return, so that a loss of power keeps the order in which files are written.
+    """
     new = path.with_name(f".{path.name}.new")
     new.unlink(missing_ok=True)
     with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
         file.write(data)
+    _sync(new)
     new.replace(path)
+    _sync(path.parent)
+
+
+def _make_folder(folder: Path) -> None:
+    """Make a durable folder for its owner alone, unless it is there."""
+    missing = [each for each in (folder, *folder.parents) if not each.exists()]
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for each in missing:
+        _sync(each.parent)
+
+
+def _sync(path: Path) -> None:
+    handle = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)

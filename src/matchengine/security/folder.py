@@ -43,7 +43,7 @@ class Credentials(msgspec.Struct, frozen=True):
     client_context: ssl.SSLContext
     #: When the certificate ends, in seconds since the epoch.
     ends_at: float
-    #: The hosts, by name or by address, for which a certificate of a node is good.
+    #: The hosts, by name or by address, for which a certificate of a node or a gateway is good.
     hosts: tuple[str, ...] = ()
 
 
