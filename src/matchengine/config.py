@@ -17,6 +17,18 @@ from matchengine.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replica.snapshot_policy import SnapshotPolicy
 
 ENGINE_TIMING: Final = {EngineName.MATCHENGINE: FAST, EngineName.HASHICORP: HASHICORP}
+#: Settings that may be 0 or more.
+_COUNTS: Final = (
+    "client_orders",
+    "client_calls",
+    "client_open_calls",
+    "client_memory",
+    "client_sessions",
+    "client_subscriptions",
+    "subscriptions",
+    "request_memory",
+    "trailing_entries",
+)
 
 
 class NodeConfig(msgspec.Struct, frozen=True):
@@ -41,7 +53,9 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     ``client_orders`` is how many orders a second this node takes from one client, ``client_calls`` how many gRPC calls,
     and ``client_open_calls`` how many of these may be under way, streams included.  ``client_memory`` is how many MiB
-    the requests of a client may take that have no answer yet.  0 means any number.
+    the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
+    ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
+    client may follow, ``subscriptions`` all of them.  0 means any number.
 
     ``timing`` is by default the engine's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are taken.
     ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
@@ -79,6 +93,10 @@ class NodeConfig(msgspec.Struct, frozen=True):
     client_calls: int = 1000
     client_open_calls: int = 1024
     client_memory: int = 64
+    client_sessions: int = 1024
+    client_subscriptions: int = 5000
+    subscriptions: int = 10_000
+    request_memory: int = 256
 
     def __post_init__(self) -> None:
         if self.engine not in tuple(EngineName):
@@ -108,7 +126,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
             raise ValueError(f"session_idle_s: {self.session_idle_s} is not a number of seconds above 0")
         if self.connections < 1:
             raise ValueError(f"connections: {self.connections} is below 1")
-        for field in ("client_orders", "client_calls", "client_open_calls", "client_memory", "trailing_entries"):
+        for field in _COUNTS:
             if getattr(self, field) < 0:
                 raise ValueError(f"{field}: {getattr(self, field)} is below 0")
 

@@ -15,8 +15,10 @@ from matchengine.errors import BusyError
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.grpc_endpoints import service_channel
 from matchengine.runtime.raft_node import RaftNode
+from matchengine.runtime.session_limit import SessionLimit
 from matchengine.security import client_rate
 from matchengine.security.call_limits import CallLimits
+from matchengine.security.caller import CALLER
 from matchengine.security.client_rate import ClientRate
 from matchengine.security.folder import TlsFolder
 from matchengine.service import exchange_services, serve
@@ -128,3 +130,25 @@ def test_nodes_have_no_limit(certificates, tmp_path):
     settings = {"client_calls": 1, "client_open_calls": 1}
     calls, _ = asyncio.run(judge(tmp_path, ours / "a", node, node, **settings))
     assert {code for code, _ in calls} == {grpc.StatusCode.OK}
+
+
+def test_a_session_counts_while_it_is_being_opened_for_a_caller_that_has_given_up():
+    async def run():
+        CALLER.set("trader tom")
+        limit, machine = SessionLimit(1, lambda: asyncio.sleep(0)), SessionMachine(RecordedExchange(1))
+        proposed, decided = asyncio.Event(), asyncio.Event()
+
+        async def open_one():
+            proposed.set()
+            await decided.wait()
+
+        first = asyncio.create_task(limit.admit(machine, open_one))
+        await proposed.wait()
+        first.cancel()
+        with pytest.raises(BusyError, match="sessions: trader tom has 1"):
+            await limit.admit(machine, pytest.fail)
+        decided.set()
+        await asyncio.wait([first])
+        await limit.admit(machine, open_one)
+
+    asyncio.run(run())

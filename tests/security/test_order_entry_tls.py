@@ -8,22 +8,34 @@ import socket
 import ssl
 from contextlib import asynccontextmanager, suppress
 
+import grpc
 import pytest
 from library_nodes import PATIENCE_S
 
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
-from matchengine.edge.order_frames import MAX_RESPONSE_LENGTH, ErrorCode, FrameReader, Open, Resume, decode_response
+from matchengine.edge.order_frames import (
+    MAX_RESPONSE_LENGTH,
+    ErrorCode,
+    FrameReader,
+    Open,
+    Orders,
+    Resume,
+    decode_response,
+)
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.exchange_machine import RecordedExchange
+from matchengine.grpc_endpoints import service_channel
 from matchengine.runtime.raft_node import RaftNode
 from matchengine.security.contexts import client_context, server_contexts
 from matchengine.security.folder import TlsFolder
 from matchengine.security.identity import ANY_NODE
 from matchengine.service import exchange_services, order_entry_port, serve
 from matchengine.sessions import SessionMachine, SessionStatus
+from matchengine.v1.machine_pb2 import CloseSessionRequest, OpenSessionRequest
+from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 ACCOUNT = 7
 
@@ -70,13 +82,14 @@ class Market:
 def in_market(certificates, tmp_path):
     """Runs a coroutine function with a market."""
 
-    async def run(use):
+    async def run(use, settings):
         market = Market(certificates / "ours")
         tls = certificates / "ours" / "a"
         config = NodeConfig(
-            "a", market.address, tmp_path / "a", bootstrap=True, tls=tls, order_entry=market.order_entry
+            "a", market.address, tmp_path / "a", bootstrap=True, tls=tls, order_entry=market.order_entry, **settings
         )
         node = RaftNode(config, market.machine, (serve(exchange_services),))
+        market.node = node
         await node.start()
         try:
             async with market.client("ada") as ada:
@@ -86,7 +99,7 @@ def in_market(certificates, tmp_path):
         finally:
             await node.stop()
 
-    return lambda use: asyncio.run(run(use))
+    return lambda use, **settings: asyncio.run(run(use, settings))
 
 
 def test_a_trader_trades_as_over_grpc(in_market):
@@ -212,3 +225,33 @@ def test_no_session_is_resumed_whose_authority_is_retired(certificates, port, ve
         shutil.copy(file, folder)
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(contexts(), client, session)
+
+
+def test_the_sessions_of_a_certificate_are_limited_whatever_their_names_and_ports(in_market):
+    async def use(market):
+        async with service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel:
+            stub = SessionsStub(channel)
+            calls = [stub.Open(OpenSessionRequest(client_name=f"desk-{n}")) for n in range(20)]
+            (opened,) = [await call for call in calls if await call.code() is not grpc.StatusCode.RESOURCE_EXHAUSTED]
+            async with market.connect("tom") as tom, market.connect("eve") as eve:
+                refused, other = await tom(Open("more")), await eve(Open("more"))
+            await stub.Close(CloseSessionRequest(session_id=opened.session_id))
+            return refused, other, await stub.Open(OpenSessionRequest())
+
+    refused, other, again = in_market(use, client_sessions=1)
+    assert refused.code == ErrorCode.BUSY
+    assert refused.text.startswith("sessions: trader tom has 1, the limit for one client (--client-sessions")
+    assert other.status == again.status == SessionStatus.OK
+
+
+def test_binary_requests_count_in_the_memory_of_the_node(in_market):
+    async def use(market):
+        memory = market.node.request_memory
+        async with market.connect("tom") as tom, market.connect("eve") as eve:
+            await tom(Open("desk"))
+            memory.hold("trader tom", 2**19)
+            return await tom(Orders(1, 0, 0, order(1))), await eve(Open("desk")), memory.used
+
+    refused, other, used = in_market(use, request_memory=1)
+    assert refused.text.startswith("request memory: trader tom would hold")
+    assert (other.status, used) == (SessionStatus.OK, 2**19)

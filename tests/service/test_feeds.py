@@ -7,6 +7,7 @@ import random
 from contextlib import aclosing
 
 import grpc
+import msgspec
 import pytest
 from exchange_tools import rules_batch
 from feed_market import Market, cancel, order, take
@@ -407,14 +408,14 @@ async def test_a_node_that_is_behind_sends_its_client_away(market, monkeypatch):
             await stream.read()
 
 
-async def test_streams_are_bounded(market, monkeypatch):
-    monkeypatch.setattr(followers, "MAX_FOLLOWERS", 2)
+async def test_streams_are_bounded(market):
     async with market() as (exchange, reader):
+        exchange.nodes[0].config = msgspec.structs.replace(exchange.nodes[0].config, subscriptions=2)
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
         streams = [stub.Reports(pb.ReportsRequest(account=n)) for n in (1, 2)]
         for stream in streams:
             await stream.read()
-        with pytest.raises(grpc.aio.AioRpcError, match="followers: 2 streams are open") as refused:
+        with pytest.raises(grpc.aio.AioRpcError, match="subscriptions: 2 are open") as refused:
             await stub.Reports(pb.ReportsRequest(account=3)).read()
         assert refused.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
         streams[0].cancel()

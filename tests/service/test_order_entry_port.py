@@ -27,6 +27,7 @@ from matchengine.edge.order_frames import (
     SessionReply,
     decode_response,
 )
+from matchengine.edge.session_requests import SessionRequests
 from matchengine.edge.slices import SLICE_BYTES
 from matchengine.engine import Failure
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError, UnknownOutcomeError
@@ -289,7 +290,7 @@ async def test_a_fault_in_a_request_ends_its_connection(open_desk, monkeypatch, 
 
     async with open_desk() as desk:
         trader = await desk.connect()
-        monkeypatch.setattr(desk.port.order_entry._requests, "open", fail)
+        monkeypatch.setattr(SessionRequests, "open", fail)
         trader.send(Open("late"))
         error = await trader.refusal()
     assert (error.code, error.text.partition(";")[0]) == (ErrorCode.UNKNOWN_OUTCOME, "no such thing")

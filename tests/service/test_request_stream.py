@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from matchengine.edge.request_stream import RequestStream
-from matchengine.errors import RefusedError
-from matchengine.security.request_memory import RequestMemory
+from matchengine.errors import BusyError, RefusedError
+from matchengine.security.request_memory import NodeMemory, RequestMemory
 
 
 class SizedRequest:
@@ -84,3 +84,19 @@ async def test_a_refused_request_takes_no_memory(sizes):
     with pytest.raises(RefusedError, match="empty"):
         await stream.write()
     assert memory._used == 0
+
+
+async def test_requests_that_wait_count_in_the_memory_of_the_node():
+    node = NodeMemory(300)
+    memory, commands = RequestMemory(100, node, "tom"), HeldCommands()
+    streams = [RequestStream(commands, Requests(60), None, asyncio.Event, memory) for _ in range(3)]
+    tasks = [asyncio.create_task(stream.read()) for stream in streams]
+    await settle()
+    assert (len(commands.futures), node.used) == (1, 120)
+    with pytest.raises(BusyError, match="request memory: tom would hold 180 bytes"):
+        await streams[2].write()
+    for task, stream in zip(tasks, streams, strict=True):
+        task.cancel()
+        stream.abandon()
+    await asyncio.wait(tasks)
+    assert node.used == 0

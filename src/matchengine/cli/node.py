@@ -53,6 +53,10 @@ def node(
     client_calls: Whole = 1000,
     client_open_calls: Whole = 1024,
     client_memory: Whole = 64,
+    client_sessions: Whole = 1024,
+    client_subscriptions: Whole = 5000,
+    subscriptions: Whole = 10_000,
+    request_memory: Whole = 256,
     trailing_entries: Whole = 10_240,
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log: LogForm = "text",
@@ -109,6 +113,14 @@ def node(
         Most gRPC calls of one client that are under way, streams included; 0 for no limit.
     client_memory
         MiB that the requests of one client may take while they have no answer; 0 for no limit.
+    client_sessions
+        Most open sessions of one certificate; 0 for no limit.
+    client_subscriptions
+        Most books, trades and accounts that one client follows; 0 for no limit.
+    subscriptions
+        The same for all clients together; 0 for no limit.
+    request_memory
+        MiB that the requests of all clients may take while they have no answer; 0 for no limit.
     trailing_entries
         Entries that stay in the log behind a snapshot, so that a node that was away needs no snapshot.
     until_eof
@@ -143,6 +155,10 @@ def node(
         client_calls=client_calls,
         client_open_calls=client_open_calls,
         client_memory=client_memory,
+        client_sessions=client_sessions,
+        client_subscriptions=client_subscriptions,
+        subscriptions=subscriptions,
+        request_memory=request_memory,
         trailing_entries=trailing_entries,
     )
     if print_config:

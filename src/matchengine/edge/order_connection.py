@@ -30,6 +30,7 @@ from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.edge.slices import SLICE_BYTES, slices
 from matchengine.engine import Done, Failure, Outcome, Settle
 from matchengine.errors import MatchEngineError
+from matchengine.security.request_memory import RequestMemory
 from matchengine.sessions import SessionAnswer, SessionStatus, decode_answer
 
 
@@ -127,11 +128,12 @@ class OrderConnection:
     """The server's end of one connection.
 
     ``caller`` is the identity in the client's certificate, ``""`` without one.  ``session_id`` is 0 without an open
-    session.  ``is_over`` after the last frame was written.
+    session.  ``is_over`` after the last frame was written.  ``memory`` holds the requests without an answer.
     """
 
     def __init__(self, node: OrderEntry, link: Link, limits: ConnectionLimits = CONNECTION_LIMITS) -> None:
         self.caller = ""
+        self.memory = RequestMemory()
         self.session_id = 0
         self.is_over = False
         self._node = node
@@ -224,6 +226,7 @@ class OrderConnection:
         raise InvalidArgumentError(f"{name}: this connection has a session already; close it first")
 
     def _add(self, request: ClientFrame | None, size: int) -> _Unanswered:
+        self.memory.hold(size)
         unanswered = _Unanswered(self, request, size)
         self._unanswered.append(unanswered)
         self._unanswered_bytes += size
@@ -239,6 +242,11 @@ class OrderConnection:
         """The transport has ended.  Orders that were proposed still take effect."""
         self.is_over = self._is_closing = True
         self._unanswered.clear()
+        self._release(self._unanswered_bytes)
+
+    def _release(self, size: int) -> None:
+        self._unanswered_bytes -= size
+        self.memory.release(size)
 
     def crash(self, error: Exception) -> None:
         """End the connection because of a fault of this program."""
@@ -276,7 +284,7 @@ class OrderConnection:
                 return
             if not is_complete:
                 return
-            self._unanswered_bytes -= unanswered.popleft().size
+            self._release(unanswered.popleft().size)
         self._read_on()
 
     def _write(self, first: _Unanswered, result: Outcome | SessionReply) -> bool:

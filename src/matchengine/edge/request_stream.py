@@ -77,10 +77,15 @@ class RequestStream(Generic[Q, R]):
 
     async def _propose(self, request: Q) -> None:
         size = request.ByteSize()
-        while not self._has_room(size):
-            self._freed.clear()
-            self._memory.on_room(self._freed.set)
-            await self._freed.wait()
+        self._memory.hold(size)
+        try:
+            while not self._has_room(size):
+                self._freed.clear()
+                self._memory.on_room(self._freed.set)
+                await self._freed.wait()
+        except BaseException:
+            self._memory.release(size)
+            raise
         self._memory.take(size)
         try:
             outcome = await self._commands.propose(request)

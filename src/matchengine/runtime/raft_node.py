@@ -40,11 +40,13 @@ from matchengine.runtime.grpc_log import quiet_grpc
 from matchengine.runtime.measurements import MeasuredMachine, Measurements
 from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
+from matchengine.runtime.session_limit import SessionLimit
 from matchengine.runtime.standstills import SHARE, Standstills
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.folder import TlsFolder
 from matchengine.security.guard import Guard, caller, forwarded_caller
 from matchengine.security.identity import AccessRole, Identity
+from matchengine.security.request_memory import NodeMemory
 from matchengine.sessions import SessionCommand, SessionMachine
 from matchengine.state_machine import StateMachine, require_machine
 
@@ -102,6 +104,9 @@ class RaftNode:
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.has_gathered_commands)
+        #: Limits of clients that hold for gRPC and for other endpoints together.
+        self.session_limit = SessionLimit(config.client_sessions, self.read_index)
+        self.request_memory = NodeMemory(config.request_memory * 2**20)
         self._standstills = Standstills()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
         self._snapshots = Standstills()
@@ -157,7 +162,9 @@ class RaftNode:
         is_forwarded = self._engine.service_address.startswith("unix:")
         identify = None if self.tls is None else forwarded_caller if is_forwarded else caller
         config = self.config
-        limits = CallLimits(config.client_calls, config.client_open_calls, config.client_memory * 2**20)
+        limits = CallLimits(
+            config.client_calls, config.client_open_calls, config.client_memory * 2**20, self.request_memory
+        )
         services = services_of(self._server, Guard(identify, limits))
         self._engine.add_to(services)
         for add in self._services:

@@ -72,6 +72,11 @@ def owner_of(name: str) -> str:
     return name.partition("/")[0]
 
 
+def is_client(identity: str) -> bool:
+    """Whether this identity, as in ``trader alice``, has limits: it is neither ``""`` nor that of a node."""
+    return identity.partition(" ")[0] not in ("", AccessRole.NODE.name.lower())
+
+
 def host_of(node_id: str) -> str:
     """The host name that only the certificate of this node has."""
     return f"{node_id}.{ANY_NODE}"

@@ -13,13 +13,13 @@ from matchengine.edge.session_requests import SessionRequests
 from matchengine.engine import Done, Failure, Settle
 from matchengine.errors import MatchEngineError, NotLeaderError, StoppedError
 from matchengine.failures import FailureReason
-from matchengine.security.caller import CALLER, client_name
+from matchengine.security.caller import CALLER
 from matchengine.service.batches import check_orders
 from matchengine.service.checks import check_numbering
 from matchengine.service.errors import failure_of
 from matchengine.service.leader_port import LeaderPort
 from matchengine.service.order_rate import OrderRate
-from matchengine.service.sessions import check_client_name, draw_session_id, sessions_of, why_not_opened
+from matchengine.service.sessions import draw_session_id, open_session, sessions_of
 from matchengine.sessions import SessionCommand, SessionStatus
 
 if TYPE_CHECKING:
@@ -87,10 +87,7 @@ class BinaryOrderEntry:
             await self._leader.find()
             raise self.departure()
         if isinstance(request, Open):
-            name = client_name(request.client_name)
-            check_client_name(name)
-            answer = await self._requests.open(request.client_name, draw_session_id)
-            detail = why_not_opened(answer.status, name, self._machine.limits)
+            answer, detail = await open_session(self._node, request.client_name, draw_session_id)
             return SessionReply(answer.value, answer.status, detail)
         if isinstance(request, Resume):
             return SessionReply(request.session_id, await self._requests.resume(request.session_id))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from matchengine.errors import BusyError
 from matchengine.feeds.feeds import AccountFeeds, BookFeeds, Feeds
 from matchengine.feeds.positions import AccountPositions
+from matchengine.security.caller import CLIENT
 from matchengine.service.pauses import paced
 from matchengine.service.work_share import TRADERS_SHARE, WorkShare
 
@@ -18,8 +20,6 @@ if TYPE_CHECKING:
     from matchengine.feeds.feed import Feed
     from matchengine.runtime.raft_node import RaftNode
 
-#: Streams at a time.
-MAX_FOLLOWERS: Final = 10_000
 #: Without news, each follower is told so after this time, in seconds.
 QUIET_S: Final = 4.0
 #: What a stream reads of a feed at a time, so that a slow client keeps little of it in memory.
@@ -50,6 +50,7 @@ class Followers:
         self.books = BookFeeds(exchange.engine, exchange.history, exchange.history.most_bytes)
         self.accounts = AccountFeeds(exchange.engine, exchange.history, exchange.history.most_bytes)
         self._count = 0
+        self._counts: Counter[str] = Counter()
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
@@ -67,13 +68,30 @@ class Followers:
     @asynccontextmanager
     async def counted(self) -> AsyncIterator[None]:
         """Count a stream while it is open; BusyError if there are too many."""
-        if self._count == MAX_FOLLOWERS:
-            raise BusyError(f"followers: {MAX_FOLLOWERS} streams are open at this node; use another one")
+        client = CLIENT.get()
+        self._require_room(client)
         self._count += 1
+        self._counts[client] += 1
         try:
             yield
         finally:
             self._count -= 1
+            self._counts[client] -= 1
+            if not self._counts[client]:
+                del self._counts[client]
+
+    def _require_room(self, client: str) -> None:
+        config = self._node.config
+        if client and 0 < config.client_subscriptions <= self._counts[client]:
+            raise BusyError(
+                f"subscriptions: {client} has {config.client_subscriptions}, the limit for one client "
+                "(--client-subscriptions of the node)"
+            )
+        if 0 < config.subscriptions <= self._count:
+            raise BusyError(
+                f"subscriptions: {config.subscriptions} are open, the limit for all clients "
+                "(--subscriptions of the node); use another node"
+            )
 
     @asynccontextmanager
     async def follow(self, feeds: Feeds, number: int) -> AsyncIterator[Feed]:

@@ -19,6 +19,7 @@ from matchengine.runtime.connection_limit import most_connections
 from matchengine.security.contexts import identity_in, server_contexts
 from matchengine.security.handshakes import Handshakes
 from matchengine.security.identity import AccessRole, Identity
+from matchengine.security.request_memory import RequestMemory
 from matchengine.service.binary_order_entry import BinaryOrderEntry
 from matchengine.service.order_rate import OrderRate
 
@@ -49,6 +50,7 @@ class OrderEntryPort:
 
     def __init__(self, node: RaftNode, address: str, rate: OrderRate) -> None:
         self.order_entry = BinaryOrderEntry(node, rate)
+        self.memory = node.request_memory
         self._node = node
         self._address = address
         self._clients: set[_Client] = set()
@@ -139,6 +141,8 @@ class _Client(asyncio.Protocol):
         certificate = transport.get_extra_info("peercert")
         if certificate is not None:
             self._identify(identity_in(certificate))
+        client = self.connection.caller or str(transport.get_extra_info("peername"))
+        self.connection.memory = RequestMemory(node=self._port.memory, client=client)
 
     def _identify(self, identity: Identity | None) -> None:
         if identity is None or identity.role < AccessRole.TRADER:

@@ -22,6 +22,7 @@ from matchengine.service.level_checks import require_level
 from matchengine.sessions import (
     MAX_CLIENT_NAME_BYTES,
     MAX_SESSION_ID,
+    SessionAnswer,
     SessionInfo,
     SessionLimits,
     SessionMachine,
@@ -71,10 +72,7 @@ class SessionsService(SessionsServicer):
     @unary
     async def Open(self, request: pb.OpenSessionRequest) -> pb.OpenSessionResponse:
         """Open a session under a number that cannot be guessed."""
-        name = client_name(request.client_name)
-        check_client_name(name)
-        answer = await self._requests.open(request.client_name, self._draw_id)
-        detail = why_not_opened(answer.status, name, self._machine.limits)
+        answer, detail = await open_session(self._node, request.client_name, self._draw_id)
         return pb.OpenSessionResponse(session_id=answer.value, status=wire_status(answer.status), detail=detail)
 
     @unary
@@ -131,12 +129,20 @@ class SessionsService(SessionsServicer):
             raise NotLeaderError(self._node.leader_id, self._node.leader_address)
 
 
+async def open_session(node: RaftNode, given: str, draw_id: Callable[[], int]) -> tuple[SessionAnswer, str]:
+    """Open a session of the caller with the ``given`` name; returns the answer, and why it is a refusal if it is."""
+    name, machine = client_name(given), sessions_of(node)
+    check_client_name(name)
+    answer = await node.session_limit.admit(machine, lambda: SessionRequests(node, machine).open(given, draw_id))
+    return answer, _why_not_opened(answer.status, name, machine.limits)
+
+
 def check_client_name(name: str) -> None:
     """Raise InvalidArgumentError for a name that is too long, with that of the client's certificate."""
     require_at_most("client_name", len(name.encode()), MAX_CLIENT_NAME_BYTES, "bytes")
 
 
-def why_not_opened(status: SessionStatus, name: str, limits: SessionLimits) -> str:
+def _why_not_opened(status: SessionStatus, name: str, limits: SessionLimits) -> str:
     """Why a client gets no session, in words; empty for a client that gets one."""
     if status is SessionStatus.TOO_MANY_OF_NAME:
         return (

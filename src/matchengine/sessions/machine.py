@@ -11,6 +11,7 @@ from matchengine.answers import Answer, chunks_of, from_chunks, whole
 from matchengine.errors import NewerVersionError
 from matchengine.levels import GATHERED_COMMANDS, MAX_LEVEL, SESSION_RULES, Levels, newest_levels
 from matchengine.raft.types import Entry, EntryType
+from matchengine.security.identity import owner_of
 from matchengine.sessions.bounded import BoundedTable, Ending
 from matchengine.sessions.envelopes import (
     ENVELOPE,
@@ -85,6 +86,10 @@ class SessionMachine:
         """The client name of an open session; None for any other."""
         session = self._table.sessions.get(session_id)
         return None if session is None else session.name
+
+    def count_of(self, identity: str) -> int:
+        """How many open sessions belong to an identity."""
+        return sum(owner_of(session.name) == identity for session in self._table.sessions.values())
 
     def refusal(self, session_id: int, sequence: int, acknowledged: int) -> SessionStatus:
         """The status with which a command will certainly be refused; OK if it may be executed.

@@ -1,0 +1,44 @@
+"""Limits the sessions of each certificate, so that one client cannot take those of all.
+
+Rules of this file.  This is a rule of the leader, not of the log.  A session counts from before its entry is proposed,
+and until that entry has an outcome, also if its client has given up.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable
+
+from matchengine.engines.outlasting import outlast
+from matchengine.errors import BusyError
+from matchengine.security.caller import CALLER
+from matchengine.security.identity import is_client
+from matchengine.sessions import SessionAnswer, SessionMachine
+
+
+class SessionLimit:
+    """Lets each client with a certificate have ``limit`` sessions, 0: any number.  ``read_index`` is the node's."""
+
+    def __init__(self, limit: int, read_index: Callable[[], Awaitable[object]]) -> None:
+        self._limit = limit
+        self._read_index = read_index
+        self._opening: Counter[str] = Counter()
+
+    async def admit(self, machine: SessionMachine, open_one: Callable[[], Awaitable[SessionAnswer]]) -> SessionAnswer:
+        """The answer of ``open_one()``; BusyError if the caller has enough sessions in ``machine``."""
+        caller = CALLER.get()
+        if not self._limit or not is_client(caller):
+            return await open_one()
+        await self._read_index()  # a new leader may not have applied what earlier ones have opened
+        if machine.count_of(caller) + self._opening[caller] >= self._limit:
+            raise BusyError(
+                f"sessions: {caller} has {self._limit}, the limit for one client (--client-sessions of the node); "
+                "close those that are not needed (`matchengine session list`)"
+            )
+        self._opening[caller] += 1
+        try:
+            return await outlast(open_one())
+        finally:
+            self._opening[caller] -= 1
+            if not self._opening[caller]:
+                del self._opening[caller]
