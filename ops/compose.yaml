@@ -21,39 +21,40 @@ services:
   certificates:
     <<: *matchengine
     entrypoint: ["sh", "-ec"]
-    # Each for itself, because an earlier start may have been interrupted.
-    command: ["test -e ca.crt || matchengine cert ca --dir .; test -e node1/tls.crt || matchengine cert node node1 --dir .; test -e node2/tls.crt || matchengine cert node node2 --dir .; test -e node3/tls.crt || matchengine cert node node3 --dir .; test -e operator/tls.crt || matchengine cert client operator --role admin --dir ."]
+    # Each for itself, because an earlier start may have been interrupted. These files are written last.
+    command: ["test -e ca.key || matchengine cert ca --dir .; test -e node1/tls.crt || matchengine cert node node1 --dir .; test -e node2/tls.crt || matchengine cert node node2 --dir .; test -e node3/tls.crt || matchengine cert node node3 --dir .; test -e operator/tls.crt || matchengine cert client operator --role admin --dir .; test -e web/tls.crt || matchengine cert client web --role trader --dir ."]
     working_dir: /certs
-    volumes: ["certificates:/certs"]
+    # Only this service sees the key of the authority. Each of the others sees its own key.
+    volumes: ["certificates:/certs", "node1-tls:/certs/node1", "node2-tls:/certs/node2", "node3-tls:/certs/node3", "operator-tls:/certs/operator", "web-tls:/certs/web"]
 
   node1:
     <<: *node
     command: ["node", "--id", "node1", "--address", "node1:50051", "--data-dir", "/data/node1", "--metrics", "0.0.0.0:9101", "--tls", "/certs/node1", "--bootstrap"]
-    volumes: ["certificates:/certs:ro", "node1:/data"]
+    volumes: ["node1-tls:/certs/node1:ro", "node1:/data"]
   node2:
     <<: *node
     command: ["node", "--id", "node2", "--address", "node2:50051", "--data-dir", "/data/node2", "--metrics", "0.0.0.0:9101", "--tls", "/certs/node2"]
-    volumes: ["certificates:/certs:ro", "node2:/data"]
+    volumes: ["node2-tls:/certs/node2:ro", "node2:/data"]
   node3:
     <<: *node
     command: ["node", "--id", "node3", "--address", "node3:50051", "--data-dir", "/data/node3", "--metrics", "0.0.0.0:9101", "--tls", "/certs/node3"]
-    volumes: ["certificates:/certs:ro", "node3:/data"]
+    volumes: ["node3-tls:/certs/node3:ro", "node3:/data"]
 
-  # Adds the members and an instrument. To do so again changes nothing.
+  # Adds the members and an instrument, and grants accounts to the gateway. To do so again changes nothing.
   setup:
     <<: *matchengine
     depends_on: [node1, node2, node3]
     restart: on-failure
     entrypoint: ["sh", "-ec"]
-    command: ["matchengine member add node2 node2:50051 && matchengine member add node3 node3:50051 && { matchengine instrument list | grep -q ACME || matchengine instrument add ACME --tick 0.01 --lot 1; }"]
+    command: ["matchengine member add node2 node2:50051 && matchengine member add node3 node3:50051 && matchengine access grant web 1-1000 && { matchengine instrument list | grep -q ACME || matchengine instrument add ACME --tick 0.01 --lot 1; }"]
     environment: {MATCHENGINE_ADDRESSES: "node1:50051,node2:50051,node3:50051", MATCHENGINE_TLS: /certs/operator}
-    volumes: ["certificates:/certs:ro"]
+    volumes: ["operator-tls:/certs/operator:ro"]
 
   web:
     <<: *node
-    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/operator", "--keys", "/data/web-keys.json"]
+    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/web", "--keys", "/data/web-keys.json"]
     ports: ["127.0.0.1:8080:8080"]
-    volumes: ["certificates:/certs:ro", "web:/data"]
+    volumes: ["web-tls:/certs/web:ro", "web:/data"]
 
   prometheus:
     image: prom/prometheus
@@ -85,4 +86,4 @@ configs:
       apiVersion: 1
       providers: [{name: matchengine, options: {path: /var/lib/grafana/dashboards}}]
 
-volumes: {certificates: , node1: , node2: , node3: , web: , prometheus: , grafana: }
+volumes: {certificates: , node1: , node2: , node3: , web: , node1-tls: , node2-tls: , node3-tls: , operator-tls: , web-tls: , prometheus: , grafana: }

@@ -22,11 +22,11 @@ FILE = Path(__file__).resolve().parents[2] / "ops" / "compose.yaml"
 PLACES = ("node1:50051", "node2:50051", "node3:50051", "0.0.0.0:8080")
 
 
-def commands(text):
-    """The command of each service of ours, by name."""
+def lists(text, key):
+    """The list with this key of each service that has one, by name."""
     services = text.partition("\nservices:\n")[2].partition("\nconfigs:\n")[0]
     found = re.findall(r"^  (\w+):\n((?:^    .*\n|^\n)*)", services, re.MULTILINE)
-    lines = {name: re.search(r"^    command: (.*)$", body, re.MULTILINE) for name, body in found}
+    lines = {name: re.search(rf"^    {key}: (.*)$", body, re.MULTILINE) for name, body in found}
     return {name: json.loads(line[1]) for name, line in lines.items() if line}
 
 
@@ -66,9 +66,11 @@ def run(tmp_path):
         yield start
 
 
-#: Makes empty files in place of certificates, and fails once, at that of node2.
+#: Makes empty files in place of certificates, and fails once before the key of the authority, and once at node2.
 INTERRUPTED = """#!/bin/sh
-test "$2" = ca && exec touch ca.crt
+test "$2" = ca && test ! -e ca.crt && touch ca.crt && exit 1
+test "$2" = ca && exec touch ca.key
+test -e ca.key || exit 1
 test "$3" = node2 && test ! -e ../again && touch ../again && exit 1
 mkdir "$3" && touch "$3/tls.crt"
 """
@@ -76,18 +78,32 @@ mkdir "$3" && touch "$3/tls.crt"
 
 def test_certificates_that_an_interrupted_start_has_not_made_are_made_by_the_next(run, tmp_path):
     (tmp_path / "bin" / "matchengine").write_text(INTERRUPTED)
-    command = commands(FILE.read_text())["certificates"]
-    assert [run(command).wait() for _ in range(3)] == [1, 0, 0]
+    command = lists(FILE.read_text(), "command")["certificates"]
+    assert [run(command).wait() for _ in range(4)] == [1, 1, 0, 0]
     assert {path.parent.name for path in (tmp_path / "certs").glob("*/tls.crt")} == {
         "node1",
         "node2",
         "node3",
         "operator",
+        "web",
     }
 
 
+def test_each_service_sees_only_its_own_key():
+    volumes = lists(FILE.read_text(), "volumes")
+    made = volumes.pop("certificates")
+    seen = {name: [each for each in mounts if ":/certs" in each] for name, mounts in volumes.items()}
+    owners = {"node1": "node1", "node2": "node2", "node3": "node3", "setup": "operator", "web": "web"}
+    for service, name in owners.items():
+        assert f"{name}-tls:/certs/{name}" in made
+        assert seen.pop(service) == [f"{name}-tls:/certs/{name}:ro"]
+        assert f" /certs/{name}" in FILE.with_name("Containerfile").read_text()  # or root would own the volume
+    assert not any(seen.values())
+    assert "cert client web --role trader" in FILE.read_text()
+
+
 def test_the_services_come_up_and_there_is_a_market(run):
-    found = commands(FILE.read_text())
+    found = lists(FILE.read_text(), "command")
     assert {*found} == {"certificates", "node1", "node2", "node3", "setup", "web"}
     assert run(found["certificates"]).wait() == 0
     for name in ("node1", "node2", "node3", "web"):
