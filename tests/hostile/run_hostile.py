@@ -1,80 +1,104 @@
 """Attack a node in every way, and print what a client that trades beside it notices: ``make hostile``.
 
-python tests/hostile/run_hostile.py [ATTACK...] [--seconds 10]
+python tests/hostile/run_hostile.py [ATTACK...] [--seconds 10] [--plain]
+
+Each attack meets a new node.  The attacker has the certificate of an administrator.  It runs with idle priority: it
+stands for another machine, so it gets only the processor time that node and client leave.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
-import itertools
+import math
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
-from attacks import ATTACKS
-from trading import Observation, observe
+from attacks import ATTACKS, ON_LARGE_BOOK, Target, fill_book
+from trading import attacker, observe
 
-from matchengine.client.exchange import ExchangeClient
+from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.processes import free_addresses
+from matchengine.errors import MatchEngineError
+from matchengine.security.authority import found_authority
+from matchengine.security.identity import AccessRole, Identity
 
-COMMAND = (sys.executable, "-m", "matchengine.cli.main", "node", "--bootstrap", "--id", "a", "--log-level", "error")
+COMMAND = (sys.executable, Path(__file__).with_name("skewed_node.py"), "node", "--bootstrap", "--id", "a")
+IDLE_PRIORITY = ("chrt", "--idle", "0")
+ROLES = {"a": AccessRole.NODE, "innocent": AccessRole.ADMIN, "attacker": AccessRole.ADMIN}
+LINE = "{:34} {:>6} {:>6} {:>7} {:>7} {:>6} {:>7} {:>8} {:>10}"
+TITLES = ("attack (times in ms)", "orders", "p50", "p99", "before", "ratio", "worst", "newcomer", "MiB")
 
-TITLE = f"{'attack':36} {'orders':>6} {'p50 ms':>8} {'p99 ms':>8} {'before':>8} {'worst':>8} {'MiB':>6} {'attempts':>9}"
 
-
-def line(name: str, before: Observation, seen: Observation) -> str:
-    return (
-        f"{name:36} {seen.orders:6} {seen.p50_ms:8.1f} {seen.p99_ms:8.1f} {before.p99_ms:8.1f} {seen.worst_ms:8.1f} "
-        f"{seen.memory_mib:6} {sum(seen.attempts.values()):9}"
-    )
+def certificates(folder: Path) -> dict[str, str]:
+    authority = found_authority(folder, 30)
+    return {name: str(authority.issue(Identity(role, name), (), 30)) for name, role in ROLES.items()}
 
 
 @contextmanager
-def running_node(address: str, folder: str) -> Iterator[int]:
-    """A node, by the id of its process."""
-    with open(f"{folder}/log", "w") as errors:
-        node = subprocess.Popen([*COMMAND, "--address", address, "--data-dir", f"{folder}/a"], stderr=errors)
+def running_node(tls: dict[str, str]) -> Iterator[Target]:
+    (address,) = free_addresses(1)
+    with tempfile.TemporaryDirectory() as folder, open(f"{folder}/log", "w") as errors:
+        options = ("--address", address, "--data-dir", f"{folder}/a", "--tls", tls["a"])
+        node = subprocess.Popen([*COMMAND, *options], stderr=errors)
+        try:
+            yield Target(address, node.pid, tls["attacker"])
+        finally:
+            node.terminate()
+            if node.wait(60):
+                sys.exit(f"exit code of the node: {node.returncode}\n{Path(errors.name).read_text()[-2000:]}")
+
+
+async def newcomer_ms(address: str, tls: str, after_s: float) -> float:
+    """How long a client that comes late takes to connect, open a session and place an order; infinite if it fails."""
+    await asyncio.sleep(after_s)
+    began = time.perf_counter()
     try:
-        yield node.pid
-    finally:
-        node.terminate()
-        print(f"exit code of the node: {node.wait(60)}")
+        async with ExchangeClient(address, account=2, tls=tls) as client:
+            await client.new_order("ACME", BUY, "1", price="98", cl_ord_id=1)
+            return 1000 * (time.perf_counter() - began)
+    except MatchEngineError:
+        return math.inf
 
 
-async def run(names: list[str], seconds: float, address: str, process_id: int) -> None:
-    numbers = itertools.count(1)
-    async with ExchangeClient(address, account=1, timeout_s=60) as client:
+async def measure(name: str, seconds: float, target: Target, tls: str) -> str:
+    """The line of one attack, which is compared with the time just before it."""
+    async with (
+        attacker(target, [name], seconds, IDLE_PRIORITY) as attack,
+        ExchangeClient(target.address, account=1, timeout_s=60, tls=tls) as client,
+    ):
         await client.add_instrument("ACME", "0.01", "1")
-        print(TITLE)
-        for name in names:
-            # The machine may be busy with other things, so each attack is compared with the time just before it.
-            before, seen = [
-                await observe(client, numbers, (address, process_id), [attack], seconds) for attack in ("nothing", name)
-            ]
-            print(line(name, before, seen), flush=True)
+        async for _ in fill_book(client, target.orders if name in ON_LARGE_BOOK else 0):
+            pass
+        before = await observe(client, target, asyncio.sleep(seconds))
+        seen, newcomer = await asyncio.gather(
+            observe(client, target, attack()), newcomer_ms(target.address, tls, 0.75 * seconds)
+        )
+    figures = (seen.p50_ms, seen.p99_ms, before.p99_ms, seen.p99_ms / before.p99_ms, seen.worst_ms, newcomer)
+    memory = f"{before.memory_mib} > {seen.memory_mib}"
+    return LINE.format(name, seen.orders, *(f"{figure:.1f}" for figure in figures), memory)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("attacks", nargs="*", metavar="ATTACK", help=f"any of: {', '.join(ATTACKS)}")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each attack, and of the time before it")
+    parser.add_argument("--plain", action="store_true", help="without certificates")
     arguments = parser.parse_args()
     unknown = set(arguments.attacks) - set(ATTACKS)
     if unknown:
         parser.error(f"there is no attack {unknown.pop()!r}")
-    (address,) = free_addresses(1)
-    with tempfile.TemporaryDirectory() as folder, running_node(address, folder) as process_id:
-        asyncio.run(
-            run(
-                arguments.attacks or [name for name in ATTACKS if name != "nothing"],
-                arguments.seconds,
-                address,
-                process_id,
-            )
-        )
+    with tempfile.TemporaryDirectory() as folder:
+        tls = dict.fromkeys(ROLES, "") if arguments.plain else certificates(Path(folder))
+        print(LINE.format(*TITLES))
+        for name in arguments.attacks or ATTACKS:
+            with running_node(tls) as target:
+                print(asyncio.run(measure(name, arguments.seconds, target, tls["innocent"])), flush=True)
 
 
 if __name__ == "__main__":

@@ -3,74 +3,74 @@
 from __future__ import annotations
 
 import asyncio
-import json
+import itertools
 import re
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import msgspec
+from attacks import Target
 
 from matchengine.client.exchange import BUY, ExchangeClient
 
 ATTACKS = Path(__file__).with_name("attacks.py")
 PAUSE_S = 0.01
+NUMBERS = itertools.count(1)
 
 
 class Observation(msgspec.Struct):
-    """Latencies of orders, in milliseconds, and the node's memory afterwards, in MiB."""
+    """Latencies of orders, in milliseconds, and the most memory that the node has had, in MiB."""
 
     orders: int
     p50_ms: float
     p99_ms: float
     worst_ms: float
     memory_mib: int
-    attempts: dict[str, int]
 
 
 def memory_mib(process_id: int) -> int:
-    """What a process has in memory."""
+    """The most that a process has had in memory."""
     status = Path(f"/proc/{process_id}/status").read_text()
-    return int(re.search(r"^VmRSS:\s+(\d+) kB", status, re.MULTILINE)[1]) // 1024
+    return int(re.search(r"^VmHWM:\s+(\d+) kB", status, re.MULTILINE)[1]) // 1024
 
 
-async def trade(client: ExchangeClient, numbers: Iterator[int], until: asyncio.Event) -> list[float]:
-    """Place and cancel an order at a time; returns how long each answer took, in milliseconds."""
-    taken = []
-    while not until.is_set():
-        number = next(numbers)
-        began = time.perf_counter()
+async def observe(client: ExchangeClient, target: Target, during: Awaitable[object]) -> Observation:
+    """Place and cancel an order at a time until ``during`` is over, and time each answer."""
+    over, taken = asyncio.ensure_future(during), []
+    while not over.done():
+        number, began = next(NUMBERS), time.perf_counter()
         (placed,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
+        between = time.perf_counter()
         (cancelled,) = await client.cancel(number)
-        taken.append(1000 * (time.perf_counter() - began) / 2)
+        taken += [1000 * (between - began), 1000 * (time.perf_counter() - between)]
         assert (placed.exec_type, cancelled.exec_type) == ("0", "4")
         await asyncio.sleep(PAUSE_S)
-    return taken
+    await over
+    taken.sort()
+    p50, p99 = (taken[len(taken) * percent // 100] for percent in (50, 99))
+    return Observation(len(taken), p50, p99, taken[-1], memory_mib(target.process_id))
 
 
-async def observe(
-    client: ExchangeClient,
-    numbers: Iterator[int],
-    node: tuple[str, int],
-    attacks: Sequence[str],
-    seconds: float,
-) -> Observation:
-    """Trade while another process attacks the ``node``, which has this address and process id."""
-    address, process_id = node
-    over = asyncio.Event()
-    trading = asyncio.create_task(trade(client, numbers, over))
-    command = (sys.executable, str(ATTACKS), address, str(seconds), *attacks)
-    attacker = await asyncio.create_subprocess_exec(*command, stdout=subprocess.PIPE)
-    attempts = json.loads((await attacker.communicate())[0])
-    over.set()
-    taken = sorted(await trading)
-    return Observation(
-        len(taken),
-        taken[len(taken) // 2],
-        taken[len(taken) * 99 // 100],
-        taken[-1],
-        memory_mib(process_id),
-        attempts,
-    )
+@asynccontextmanager
+async def attacker(
+    target: Target, attacks: Sequence[str], seconds: float, prefix: Sequence[str] = ()
+) -> AsyncIterator[Callable[[], Awaitable[None]]]:
+    """A process that is ready, started by the command ``prefix``; yields the function that lets it attack."""
+    command = (*prefix, sys.executable, str(ATTACKS), msgspec.json.encode(target), str(seconds), *attacks)
+    process = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    async def attack() -> None:
+        process.stdin.close()
+        assert await process.stdout.readline(), "the attacker has failed"
+
+    try:
+        await process.stdout.readline()
+        yield attack
+    finally:
+        if process.returncode is None:
+            process.kill()
+        await process.wait()

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import re
 import resource
 import socket
@@ -15,8 +14,8 @@ from pathlib import Path
 
 import grpc
 import pytest
-from attacks import ATTACKS
-from trading import observe
+from attacks import ATTACKS, Target
+from trading import attacker, observe
 
 from matchengine.client.exchange import BUY, ExchangeClient
 
@@ -27,6 +26,8 @@ FILES = 256
 MEBIBYTE = 1024 * 1024
 #: A node without clients has about 55 MiB in memory.
 MOST_MIB = 500
+#: Two have tests of their own below, and the simulator has wrong clocks.
+APART = ("descriptors at their limit of 256", "messages of 64 MiB", "a clock a day off")
 
 
 def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
@@ -35,7 +36,9 @@ def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     async def scenario():
         async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
             await client.add_instrument("ACME", "0.01", "1")
-            return await observe(client, itertools.count(1), (node.address, node.process.pid), [*ATTACKS], 3)
+            target = Target(node.address, node.process.pid, orders=2000)
+            async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
+                return await observe(client, target, attack())
 
     seen = asyncio.run(scenario())
     assert seen.orders > 0
