@@ -27,6 +27,7 @@ class Loop:
 def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
     engine = NativeEngine(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
     engine._loop = Loop()
+    engine._quiescence = SimpleNamespace(look=lambda: None)
     engine._ticker = SimpleNamespace(catch_up=lambda: None, adjust=lambda: None)
     log = SimpleNamespace(commit=100 + backlog, last_index=100 + backlog)
     engine.replica = SimpleNamespace(
