@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
 from matchengine.errors import NewerVersionError
@@ -63,6 +63,10 @@ class ExchangeStateMachine:
     def state_hash(self) -> bytes:
         """See :meth:`MatchingEngine.state_hash`."""
         return self.engine.state_hash()
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """See :meth:`MatchingEngine.begin_state_hash`."""
+        return self.engine.begin_state_hash()
 
 
 class RecordedExchange(ExchangeStateMachine):

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Coroutine, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from typing import Final, Protocol, runtime_checkable
 
 from matchengine.errors import MachineError, NewerVersionError
@@ -114,6 +114,23 @@ class Hashable(Protocol):
     def state_hash(self) -> bytes:
         """A digest of the state: equal on all replicas at the same log index."""
         ...
+
+
+@runtime_checkable
+class HashableLater(Protocol):
+    """A machine that can copy its state much faster than it can hash it."""
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """What returns the hash of the present state, once; it runs on another thread while entries are applied."""
+        ...
+
+
+def begin_state_hash(machine: object) -> Callable[[], bytes]:
+    """As :class:`HashableLater`, for any machine; the hash is empty if it has none."""
+    if isinstance(machine, HashableLater):
+        return machine.begin_state_hash()
+    digest = machine.state_hash() if isinstance(machine, Hashable) else b""
+    return lambda: digest
 
 
 # --- checks --------------------------------------------------------------------------------

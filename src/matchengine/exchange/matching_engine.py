@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import itertools
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from heapq import nsmallest
 from types import FunctionType
 from typing import Final
@@ -153,13 +153,21 @@ class MatchingEngine(Door):
 
         It is equal after equal commands and does not depend on how they were batched and stamped.
         """
-        digest = hashlib.sha256()
-        for chunk in self._state():
-            digest.update(chunk)
-        if self.gateway_sessions.last_epoch:
-            # Without any claim, the hash is the one that it is at lower levels.
-            digest.update(self.gateway_sessions.pack())
-        return digest.digest()
+        return self.begin_state_hash()()
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """Copy the state as :meth:`snapshot` does; the result computes its hash, once, and on any thread."""
+        state = self._state()
+        # Without any claim, the hash is the one that it is at lower levels.
+        sessions = self.gateway_sessions.pack() if self.gateway_sessions.last_epoch else b""
+
+        def finish() -> bytes:
+            digest = hashlib.sha256()
+            for chunk in itertools.chain(state, (sessions,)):
+                digest.update(chunk)
+            return digest.digest()
+
+        return finish
 
     def snapshot(self) -> Iterator[bytes]:
         """The state at the time of this call, in chunks of at most 1 MiB.

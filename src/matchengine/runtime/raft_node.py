@@ -41,7 +41,7 @@ from matchengine.runtime.measurements import MeasuredMachine, Measurements
 from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
 from matchengine.runtime.session_limit import SessionLimit
-from matchengine.runtime.standstills import SHARE, Standstills
+from matchengine.runtime.standstills import SHARE, Standstills, Turn
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.folder import TlsFolder
 from matchengine.security.guard import Guard, caller, forwarded_caller
@@ -108,6 +108,7 @@ class RaftNode:
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
         self._standstills = Standstills()
+        self._copying = asyncio.Lock()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
         self._snapshots = Standstills()
         self._watchers: list[Callable[[bool], None]] = []
@@ -403,6 +404,17 @@ class RaftNode:
         For what takes long: it runs on a thread, and entries wait meanwhile.  Raises BusyError while the machine
         is being replaced by a snapshot, and for a client that has done so too much.
         """
+        async with self._standstills.turn() as turn:
+            return await self._examine(look, turn)
+
+    async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
+        """As :meth:`examine`, but entries wait only for ``copy()``; the function that it returns runs beside them."""
+        # One copy at a time, because each is as large as the state.
+        async with self._standstills.turn() as turn, self._copying:
+            index, look = await self._examine(copy, turn)
+            return index, await outlast(asyncio.to_thread(turn.timed(look)))
+
+    async def _examine(self, look: Callable[[], T], turn: Turn) -> tuple[Index, T]:
         given_up = threading.Event()
 
         def look_if_wanted() -> T:
@@ -410,11 +422,10 @@ class RaftNode:
                 raise BusyError("the caller has given up")
             return look()
 
-        async with self._standstills.turn() as turn:
-            timed = turn.timed(look_if_wanted)
-            asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._engine.replica.examine(timed, done))
-            # Until it ends, the client has its turn: otherwise short deadlines would get around the limit.
-            return await outlast(asked, given_up.set)
+        timed = turn.timed(look_if_wanted)
+        asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._engine.replica.examine(timed, done))
+        # Until it ends, the client has its turn: otherwise short deadlines would get around the limit.
+        return await outlast(asked, given_up.set)
 
     async def status(self) -> EngineStatus:
         """The current status of this node."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.edge.request_errors import UnsupportedError
 from matchengine.errors import BusyError
+from matchengine.levels import Levels
 from matchengine.sessions import SessionMachine
 from matchengine.storage.backup_file import BackupHeader, backup_chunks
 
@@ -48,9 +49,7 @@ class Backups:
         machine = self._node.machine
         if not isinstance(machine, SessionMachine):
             raise UnsupportedError(f"backup: {type(machine).__name__} is not a SessionMachine")
-        index, (state, state_hash, level) = await self._node.examine(
-            lambda: (machine.snapshot(), machine.state_hash(), machine.levels)
-        )
+        index, (state, state_hash, level) = await self._node.examine_copy(lambda: _copy(machine))
         status = await self._node.status()
         header = BackupHeader(
             index=index,
@@ -62,6 +61,11 @@ class Backups:
             members=tuple(server.id for server in status.configuration.servers),
         )
         return backup_chunks(header, state)
+
+
+def _copy(machine: SessionMachine) -> Callable[[], tuple[Iterator[bytes], bytes, Levels]]:
+    state, state_hash, levels = machine.snapshot(), machine.begin_state_hash(), machine.levels
+    return lambda: (state, state_hash(), levels)
 
 
 async def _send(chunk: bytes, send: Callable[[bytes], Awaitable[None]]) -> None:

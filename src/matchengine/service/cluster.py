@@ -15,7 +15,7 @@ from matchengine.raft.types import Role
 from matchengine.runtime.tracing import trace_entry
 from matchengine.service.backups import Backups
 from matchengine.service.errors import streaming, unary
-from matchengine.state_machine import Hashable
+from matchengine.state_machine import Hashable, begin_state_hash
 from matchengine.v1 import cluster_pb2
 from matchengine.v1.cluster_pb2_grpc import (
     ClusterServicer,
@@ -126,7 +126,7 @@ class ClusterService(ClusterServicer):
         machine = self._node.machine
         if not isinstance(machine, Hashable):
             raise UnsupportedError(f"state_hash: {type(machine).__name__} has no state hash")
-        return await self._node.examine(machine.state_hash)
+        return await self._node.examine_copy(lambda: begin_state_hash(machine))
 
 
 def _levels_of(message: cluster_pb2.FeatureLevels) -> Levels:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import starmap, takewhile
 
 import msgspec
@@ -29,7 +29,7 @@ from matchengine.sessions.gathered import decode_commands
 from matchengine.sessions.gathered_execution import GatheredExecution
 from matchengine.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
-from matchengine.state_machine import Execution, Hashable, Interruptible, StateMachine, answers_of, finish
+from matchengine.state_machine import Execution, Interruptible, StateMachine, answers_of, begin_state_hash, finish
 
 
 class SessionInfo(msgspec.Struct, frozen=True, gc=False):
@@ -147,7 +147,11 @@ class SessionMachine:
 
     def state_hash(self) -> bytes:
         """The inner machine's digest, which does not depend on sessions."""
-        return self.inner.state_hash() if isinstance(self.inner, Hashable) else b""
+        return self.begin_state_hash()()
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """See :class:`matchengine.state_machine.HashableLater`."""
+        return begin_state_hash(self.inner)
 
     # --- StateMachine ----------------------------------------------------------------------
 
