@@ -49,6 +49,9 @@ class AccountFeed(SharedFeed):
         """See :class:`SharedFeed`."""
         async with aclosing(self.reader.report_batches(after=self.sequence)) as batches:
             async for batch in batches:
+                if batch.gap:
+                    self.tell_gap(batch.sequence)
+                    self.journal.note_gap()
                 self._add(report for report in batch.reports if report.order_id)
                 self.advance(batch.sequence)
 

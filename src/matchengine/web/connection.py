@@ -24,7 +24,7 @@ _PAUSE_S: Final = 0.0005
 _LONGEST_PAUSE_S: Final = 0.1
 #: A number would be written in another way than the client has signed it, and than the exchange reads it.
 _REQUESTS: Final = msgspec.json.Decoder(dict[str, Any], float_hook=str)
-#: For clients that find no room, or no cluster.
+#: For clients that find no room or no cluster, or have missed events.
 TRY_LATER: Final = 1013
 
 
@@ -73,13 +73,15 @@ class WebConnection(ABC):
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
         self._has_ended = False
+        self._closing: asyncio.Task[None] | None = None
 
     async def serve(self) -> None:
         """Read until the client has gone, or was dropped."""
         await self._socket.accept()
         try:
-            with contextlib.suppress(WebSocketDisconnect):  # it has gone before it could be closed
-                await self._receive()
+            await self._receive()
+            if self._closing is not None:
+                await self._closing
         finally:
             self._forget_waiting()
             self.leave()
@@ -111,6 +113,17 @@ class WebConnection(ABC):
             self._outlet.write(self._waiting)
             self._waiting, self._waiting_bytes = [], 0
         self._backlog.note(self, self._waiting_bytes + self._outlet.unsent_bytes)
+
+    def close(self, reason: str) -> None:
+        """Send what waits and nothing more, and tell the client to connect again."""
+        self.flush()
+        if not self._has_ended:
+            self._forget_waiting()
+            self._closing = asyncio.create_task(self._close(reason))
+
+    async def _close(self, reason: str) -> None:
+        with contextlib.suppress(WebSocketDisconnect):  # it has gone before it could be closed
+            await self._socket.close(TRY_LATER, reason)
 
     def drop(self) -> None:
         """Disconnect the client, because too much waits for it."""

@@ -24,9 +24,13 @@ def text_frame(text: bytes) -> bytes:
 
 
 class StreamEvents:
-    """Events of one stream, which are encoded once, and framed once for each form in which clients want them."""
+    """Events of one stream, which are encoded once, and framed once for each form in which clients want them.
 
-    def __init__(self, events: Iterable[object]) -> None:
+    ``gap`` is a text for clients if events are missing at this place.
+    """
+
+    def __init__(self, events: Iterable[object], gap: str = "") -> None:
+        self.gap = gap
         self.texts = [msgspec.json.encode(event) for event in events]
         self._frames: dict[bytes, bytes] = {}
 

@@ -71,6 +71,8 @@ class TradeFeed(SharedFeed):
         """See :class:`SharedFeed`."""
         async with aclosing(self._reader.trade_batches(self.market.symbol, after=self.sequence)) as batches:
             async for batch in batches:
+                if batch.gap:
+                    self.tell_gap(batch.sequence)
                 # Trades come again if all nodes were lost before the rest of their batch.
                 last_id = self.trades[-1].trade_id if self.trades else 0
                 self._add(*(trade for trade in batch.trades if trade.trade_id > last_id))

@@ -12,7 +12,7 @@ from starlette.websockets import WebSocket
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.web.api_errors import ApiError
-from matchengine.web.connection import TRY_LATER, WebConnection, parse_request
+from matchengine.web.connection import WebConnection, parse_request
 from matchengine.web.frames import StreamEvents
 from matchengine.web.gateway import WebGateway
 from matchengine.web.shared_feed import SharedFeed, Subscriber
@@ -48,9 +48,7 @@ class MarketStreams(WebConnection):
         except (ApiError, MatchEngineError) as error:
             if _may_pass(error):
                 # Clients do not ask again for the streams of an address, but they connect again.
-                await self._socket.close(
-                    TRY_LATER, error.text if isinstance(error, ApiError) else "the cluster does not answer"
-                )
+                self.close(error.text if isinstance(error, ApiError) else "the cluster does not answer")
                 return
             self._tell_error(error, None)
         await super()._receive()
@@ -124,7 +122,11 @@ class MarketStreams(WebConnection):
         self._subscriptions[name] = _Subscription(feed, wanted.stream, subscriber)
 
     def _push_events(self, opening: bytes, events: StreamEvents) -> None:
-        self.push(events.frames(opening))
+        if events.gap:
+            # Binance has no event for a gap, but its clients expect one between two connections.
+            self.close(events.gap)
+        else:
+            self.push(events.frames(opening))
 
     def leave(self) -> None:
         """See :class:`WebConnection`."""

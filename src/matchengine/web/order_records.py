@@ -207,6 +207,11 @@ class Journal:
             self._finish(order.order_id)
         return order
 
+    def note_gap(self) -> None:
+        """Keep only the latest open orders: any may have ended in the gap, and would then stay for ever."""
+        for order_id in [number for number, order in self.orders.items() if order.is_open][:-MOST_KEPT]:
+            del self.orders[order_id]
+
     def _finish(self, order_id: int) -> None:
         self._finished.append(order_id)
         if len(self._finished) > MOST_KEPT:

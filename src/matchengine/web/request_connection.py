@@ -40,10 +40,15 @@ class RequestConnection(WebConnection):
         self._numbers = count()
         self._accounts: dict[int, tuple[AccountFeed, Subscriber]] = {}
         self._has_left = False
+        #: The gap of a user data stream.  The connection then begins no more requests.
+        self._gap = ""
 
     async def received(self, text: str) -> None:
         """See :class:`WebConnection`."""
         await self._room.acquire()
+        if self._gap:
+            self._room.release()
+            return
         task = asyncio.create_task(self._answer(text))
         self._tasks.add(task)
         task.add_done_callback(self._done)
@@ -51,6 +56,12 @@ class RequestConnection(WebConnection):
     def _done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         self._room.release()
+        self._close_after_gap()
+
+    def _close_after_gap(self) -> None:
+        """Close once all requests are answered.  In ccxt, ``eventStreamTerminated`` alone wakes no caller."""
+        if self._gap and not self._tasks:
+            self.close(self._gap)
 
     async def _answer(self, text: str) -> None:
         name: object = None
@@ -95,10 +106,12 @@ class RequestConnection(WebConnection):
             raise ApiError(-2035, "User Data Stream subscription already active.")
 
         def subscriber(events: StreamEvents) -> None:
-            if not self._has_its_key(call):
+            self._gap = self._gap or events.gap
+            if events.gap or not self._has_its_key(call):
                 self._unfollow(number)
                 events = StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}])
             self.push(events.frames(b'{"subscriptionId":%d,"event":' % number), is_urgent=True)
+            self._close_after_gap()
 
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_left:

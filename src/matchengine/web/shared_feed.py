@@ -157,6 +157,18 @@ class SharedFeed(ABC):
             for subscriber in tuple(subscribers):
                 subscriber(encoded)
 
+    def tell_gap(self, sequence: int) -> None:
+        """Log that the events up to ``sequence`` are lost, and tell all subscribers."""
+        # A new feed has lost nothing: it begins where the nodes remember.
+        if self.sequence or self._subscribers:
+            logger.warning(
+                "%(feed)s has a gap: the nodes have forgotten sequences %(first)s to %(last)s",
+                {"feed": self, "first": self.sequence + 1, "last": sequence},
+            )
+        gap = StreamEvents([], f"{self} has a gap")
+        for subscriber in [each for subscribers in self._subscribers.values() for each in subscribers]:
+            subscriber(gap)
+
 
 class SharedFeeds(Generic[K, F]):
     """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted."""
