@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from matchengine.errors import RefusedError
-from matchengine.web.keys import KeyFile, issue_key, read_keys
+from matchengine.web.keys import KeyFile, issue_key, read_keys, remove_key
 
 
 def test_a_new_key_is_valid_at_once_and_a_deleted_one_no_more(tmp_path):
@@ -84,3 +84,34 @@ def test_a_full_disk_leaves_the_keys_as_they_were_and_no_other_file(tmp_path, mo
         issue_key(path, 8)
     assert read_keys(path) == [key]
     assert [*tmp_path.iterdir()] == [path]
+
+
+@pytest.mark.parametrize("call", ["os.stat", "os.fstat"])
+def test_a_key_that_is_revoked_during_a_failure_is_refused_after_it(tmp_path, monkeypatch, caplog, call):
+    def fail(*_file, **_options):
+        raise OSError(errno.ESTALE, "Stale file handle")
+
+    file = KeyFile(tmp_path / "keys")
+    key = issue_key(file.path, 7)
+    assert file.find(key.key)
+    remove_key(file.path, key.key)
+    with monkeypatch.context() as patch:
+        patch.setattr(call, fail)
+        assert file.find(key.key) == file.find(key.key) == key
+    assert (file.find(key.key), caplog.text.count("Stale file handle")) == (None, 1)
+
+
+def test_a_link_leads_to_the_file_that_is_changed(tmp_path):
+    path, link = tmp_path / "keys", tmp_path / "link"
+    old = issue_key(path, 7)
+    link.symlink_to(path)
+    remove_key(link, old.key)
+    assert [issue_key(link, 8)] == read_keys(path)
+
+
+def test_the_file_keeps_its_owner(tmp_path, monkeypatch):
+    path, owners = tmp_path / "keys", []
+    key = issue_key(path, 7)
+    monkeypatch.setattr("os.fchown", lambda _handle, user, _group: owners.append(user))
+    remove_key(path, key.key)
+    assert owners == [path.stat().st_uid]

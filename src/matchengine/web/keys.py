@@ -11,7 +11,7 @@ import os
 import secrets
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -29,23 +29,31 @@ class KeyFile:
         self.path = path
         self._keys: dict[str, ApiKey] = {}
         self._version: tuple[int, ...] | None = None
+        self._failure = ""
 
     def find(self, key: str) -> ApiKey | None:
         """The key with this name; a file that cannot be read leaves the keys as they were."""
         try:
+            self._read_if_changed()
+        except (OSError, RefusedError) as error:
+            if self._failure != str(error):
+                logger.error("keys are not read again: %(why)s", {"why": error})  # noqa: TRY400 - no traceback
+            self._failure = str(error)
+        else:
+            self._failure = ""
+        return self._keys.get(key)
+
+    def _read_if_changed(self) -> None:
+        try:
             found = os.stat(self.path)
         except FileNotFoundError:
             self._keys, self._version = {}, None
-            return None
-        # A file that others could read is read again when its mode has changed.
+            return
         version = (found.st_ctime_ns, found.st_size, found.st_ino, found.st_mode)
         if version != self._version:
+            self._keys = {each.key: each for each in read_keys(self.path)}
+            # Only now: after a failure that passes, a revoked key would stay valid until the next change.
             self._version = version
-            try:
-                self._keys = {each.key: each for each in read_keys(self.path)}
-            except (OSError, RefusedError) as error:
-                logger.error("keys are not read again: %(why)s", {"why": error})  # noqa: TRY400 - no traceback
-        return self._keys.get(key)
 
 
 def read_keys(path: Path) -> list[ApiKey]:
@@ -64,6 +72,7 @@ def read_keys(path: Path) -> list[ApiKey]:
 def issue_key(path: Path, account: int) -> ApiKey:
     """Add a new key for ``account`` to the file."""
     key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account)
+    path = path.resolve()  # not to replace a link
     path.parent.mkdir(parents=True, exist_ok=True)
     with _locked(path.parent):
         _replace(path, [*read_keys(path), key])
@@ -72,6 +81,7 @@ def issue_key(path: Path, account: int) -> ApiKey:
 
 def remove_key(path: Path, name: str) -> ApiKey:
     """Take a key out of the file, and return it; RefusedError if it is not there."""
+    path = path.resolve()  # not to replace a link
     with _locked(path.parent):
         keys = {each.key: each for each in read_keys(path)}
         if name not in keys:
@@ -98,6 +108,9 @@ def _replace(path: Path, keys: list[ApiKey]) -> None:
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")  # only its owner may read it
     try:
         with os.fdopen(handle, "wb") as file:
+            # A gateway could not read a file of root's, and would keep the old keys.
+            with suppress(FileNotFoundError):
+                os.fchown(handle, path.stat().st_uid, -1)
             file.write(msgspec.json.format(msgspec.json.encode(keys)) + b"\n")
             file.flush()
             os.fsync(file.fileno())
