@@ -9,6 +9,7 @@ from websockets.asyncio.client import connect
 
 from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
+from matchengine.web import connection
 from matchengine.web.gateway import Settings
 from matchengine.web.keys import KeyFile
 from matchengine.web.request_connection import RequestConnection
@@ -43,3 +44,21 @@ def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch
 
     monkeypatch.setattr(RequestConnection, "received", flood)
     runner(use())
+
+
+def test_a_client_that_reads_no_answers_to_its_pings_is_dropped(tmp_path, monkeypatch):
+    monkeypatch.setattr(connection, "_MOST_BYTES", 1)
+
+    async def use():
+        (address,) = free_addresses(1)
+        listening = listen(address)
+        for size in (socket.SO_SNDBUF, socket.SO_RCVBUF):
+            listening.setsockopt(socket.SOL_SOCKET, size, 65_536)
+        async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listening):
+            client = await connect(f"ws://{address}/ws", ping_interval=None)
+            client.transport.pause_reading()
+            client.transport.write((b"\x89\xfd" + bytes(4 + 125)) * 100_000)
+            # Sooner than the system and the gateway's own pings would end it.
+            await asyncio.wait_for(client.wait_closed(), 25)
+
+    asyncio.run(use())

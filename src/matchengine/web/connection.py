@@ -67,7 +67,7 @@ class WebConnection(ABC):
     def __init__(self, socket: WebSocket, backlog: Backlog) -> None:
         self._socket = socket
         self._outlet: SocketProtocol = socket.scope["extensions"][OUTLET]["protocol"]
-        self._outlet.on_writable = self.flush
+        self._outlet.on_unsent_changed = self.flush
         self._client = client_at(socket.client)
         self._backlog = backlog
         self._waiting: list[bytes] = []

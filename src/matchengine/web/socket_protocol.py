@@ -14,8 +14,8 @@ OUTLET: Final = "matchengine.outlet"
 class SocketProtocol(WebSocketsSansIOProtocol):
     """Lets the application write finished frames.  By ASGI, each event would be framed and written for each client."""
 
-    #: Called when a client that was behind can take more.
-    on_writable: Callable[[], None] | None = None
+    #: Called when a client that was behind can take more, and when the protocol itself has written to it.
+    on_unsent_changed: Callable[[], None] | None = None
 
     async def run_asgi(self) -> None:
         """Run the application."""
@@ -36,8 +36,15 @@ class SocketProtocol(WebSocketsSansIOProtocol):
     def resume_writing(self) -> None:
         """See :class:`asyncio.Protocol`."""
         super().resume_writing()
-        if self.on_writable is not None:
-            self.loop.call_soon(self.on_writable)
+        if self.on_unsent_changed is not None:
+            self.loop.call_soon(self.on_unsent_changed)
+
+    def handle_ping(self) -> None:
+        """Answer a ping.  The answer counts as waiting for the client, like all that it does not read."""
+        if not self.transport.is_closing():
+            super().handle_ping()
+            if self.on_unsent_changed is not None:
+                self.on_unsent_changed()
 
     def abort(self) -> None:
         """End the connection at once.  The client would read a closing frame only behind all that it left unread."""
