@@ -144,3 +144,19 @@ def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
         await feed.stop()
 
     asyncio.run(use())
+
+
+def test_a_feed_is_not_stopped_while_it_is_borrowed():
+    async def use():
+        kept = SharedFeeds(Counted, most=2)
+        first, second = kept.get("a"), kept.get("b")
+        first.used_s -= 90
+        second.used_s -= 80
+        async with kept.borrowed("a"):
+            kept.get("c")
+            assert list(kept._feeds) == ["a", "c"]
+        kept.get("d")
+        assert list(kept._feeds) == ["c", "d"]
+        await kept.close()
+
+    asyncio.run(use())

@@ -92,6 +92,15 @@ def test_the_day_of_more_markets_than_feeds_displaces_no_feed():
     asyncio.run(use())
 
 
+def test_a_market_that_is_delisted_before_its_turn_is_an_unknown_symbol():
+    async def use():
+        with pytest.raises(ApiError, match="Invalid symbol"):
+            async with SharedFeeds(gateway_of()._trade_feed, most=4).borrowed("GONE"):
+                pass
+
+    asyncio.run(use())
+
+
 def get(connection, path):
     connection.request("GET", f"/api/v3/{path}")
     response = connection.getresponse()

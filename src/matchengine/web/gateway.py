@@ -59,7 +59,7 @@ class WebGateway:
         self._looked_s = -_LOOK_AGAIN_S
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return TradeFeed(self.reader, self._markets[symbol])
+        return TradeFeed(self.reader, self._known(symbol))
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return BookFeed(self.reader, symbol)
@@ -88,6 +88,9 @@ class WebGateway:
         """The market with this symbol; ApiError if there is none."""
         if symbol not in self._markets and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
             await self.markets()
+        return self._known(symbol)
+
+    def _known(self, symbol: str) -> Market:
         if symbol not in self._markets:
             raise ApiError(*BAD_SYMBOL)
         return self._markets[symbol]

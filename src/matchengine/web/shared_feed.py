@@ -177,6 +177,7 @@ class SharedFeeds(Generic[K, F]):
         self._make = make
         self._most = most
         self._feeds: dict[K, F] = {}
+        self._lent: list[K] = []
         self._stopping: set[asyncio.Task[None]] = set()
 
     def get(self, key: K) -> F:
@@ -195,7 +196,11 @@ class SharedFeeds(Generic[K, F]):
     async def borrowed(self, key: K) -> AsyncIterator[F]:
         """A running feed that displaces no other.  A new one stays after the block only while half the room is free."""
         if key in self._feeds:
-            yield self._feeds[key]
+            self._lent.append(key)
+            try:
+                yield self._feeds[key]
+            finally:
+                self._lent.remove(key)
         elif len(self._feeds) < self._most // 2:
             yield self.get(key)
         else:
@@ -207,7 +212,7 @@ class SharedFeeds(Generic[K, F]):
                 await feed.stop()
 
     def _make_room(self, now_s: float) -> None:
-        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not feed.streams]
+        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not (feed.streams or key in self._lent)]
         used_s, key = min(idle, default=(now_s, None), key=lambda found: found[0])
         if key is None or now_s - used_s < _IDLE_S:
             raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
