@@ -26,14 +26,18 @@ _UPGRADE = (
 #: A frame with a request, which is answered when the streams of the address have begun.
 _QUESTION = b'\x81\x9f\0\0\0\0{"method":"LIST_SUBSCRIPTIONS"}'
 _TRADE = b'"e":"trade"'
+#: The end of the frame with which the gateway closes a connection at a gap.
+_GAP = b" has a gap"
 _BUFFER = bytearray(256 * 1024)
 
 
 class Drain(asyncio.BufferedProtocol):
-    """Counts bytes and the end of the connection in ``got``."""
+    """Counts bytes and dropped connections in ``got``."""
 
     def __init__(self, got: Counter[str]) -> None:
         self._got = got
+        self._last = b""
+        self.gap = asyncio.Event()
 
     def get_buffer(self, _sizehint: int) -> bytearray:
         """See :class:`asyncio.BufferedProtocol`."""
@@ -42,10 +46,14 @@ class Drain(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         """See :class:`asyncio.BufferedProtocol`."""
         self._got["bytes"] += nbytes
+        self._last = (self._last + _BUFFER[max(nbytes - len(_GAP), 0) : nbytes])[-len(_GAP) :]
+        if self._last == _GAP:
+            self._got["gaps"] += 1
+            self.gap.set()
 
     def connection_lost(self, _error: Exception | None) -> None:
         """See :class:`asyncio.BaseProtocol`."""
-        self._got["dropped"] += 1
+        self._got["dropped"] += self._last != _GAP
 
 
 class Witness(Drain):
@@ -66,7 +74,7 @@ def _request(path: str, headers: str = "") -> bytes:
 
 
 async def _follow(host: str, port: int, names: str, drain: Drain) -> asyncio.StreamWriter:
-    reader, writer = await asyncio.open_connection(host, port)
+    reader, writer = await asyncio.open_connection(host, port, limit=2**24)
     writer.write(_request(f"/stream?streams={names}", _UPGRADE))
     await reader.readuntil(b"\r\n\r\n")
     writer.write(_QUESTION)
@@ -77,6 +85,14 @@ async def _follow(host: str, port: int, names: str, drain: Drain) -> asyncio.Str
     transport.set_protocol(drain)
     transport.resume_reading()
     return writer
+
+
+async def _follow_after_gaps(host: str, port: int, names: str, drain: Drain, writer: asyncio.StreamWriter) -> None:
+    """Connect again, as pages and programs do: clients that stayed away would cost nothing."""
+    while await drain.gap.wait():
+        drain.gap.clear()
+        writer.close()
+        writer = await _follow(host, port, names, drain)
 
 
 async def _watch_cluster(host: str, port: int) -> None:
@@ -96,9 +112,12 @@ async def _main(address: str, symbol: str) -> None:
     clients = []
     for number in range(2 * CLIENTS):
         names = "/".join(f"{symbol}@{stream}" for stream in (PAGE if number % 2 else PROGRAM))
-        clients.append(await _follow(host, int(port), names, Drain(got) if number else Witness(got)))
+        client = (host, int(port), names, Drain(got) if number else Witness(got))
+        clients.append(asyncio.create_task(_follow_after_gaps(*client, await _follow(*client))))
     watching = asyncio.create_task(_watch_cluster(host, int(port)))
     while await asyncio.to_thread(sys.stdin.readline):
+        for failed in filter(asyncio.Task.done, clients):
+            await failed
         print(json.dumps(got), flush=True)
     watching.cancel()
 

@@ -162,7 +162,7 @@ def _show(case: Case, alone: Market, followed: Market, got: Counter[str], trades
         f"in equal processor time of the nodes {alone.used_s['nodes'] / followed.used_s['nodes']:.2f}\n"
         f"  alone    {alone}\n  followed {followed}\n"
         f"  delivered {got['bytes'] / 1e6:,.0f} MB, and {got['trades']:,} of {trades:,} trades to the first client; "
-        f"{got['dropped']} of {2 * CLIENTS} clients were dropped",
+        f"{got['dropped']} of {2 * CLIENTS} clients were dropped, {got['gaps']} connections ended at a gap",
         flush=True,
     )
 
@@ -179,7 +179,8 @@ async def _gateway(cluster: LocalCluster) -> AsyncIterator[tuple[ChildProcess, s
         command = [sys.executable, "-m", "matchengine.cli.main", "web", "--listen", address]
         command += ["--addresses", ",".join(cluster.addresses), "--keys", str(folder / "keys")]
         # All clients have one address here.
-        gateway = ChildProcess("gateway", [*command, "--max-client-connections", "1000"], folder / "web.log")
+        command += ["--max-client-connections", "1000", "--max-requests", "4096", "--max-client-weight", "0"]
+        gateway = ChildProcess("gateway", command, folder / "web.log")
 
         async def listens() -> bool:
             return "listens at" in gateway.last_words()
