@@ -32,7 +32,7 @@ class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
     @property
     def size(self) -> int:
         """Memory in bytes."""
-        return _OVERHEAD + sum(sum(map(len, chunks)) for chunks in (self.notices, self.answer, self.updates))
+        return _OVERHEAD + sum(map(len, self.notices + self.answer + self.updates))
 
 
 def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:
