@@ -4,12 +4,19 @@ import (
 	"cmp"
 	"log"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 )
+
+// tcpUserTimeout is the number of Linux's option, which package syscall does not name.
+const tcpUserTimeout = 18
+
+// callerSilence is how long a caller's machine may leave data unconfirmed before its connection ends; gRPC's default.
+const callerSilence = 20 * time.Second
 
 // limitedListener ends connections when there are too many, by the rule of runtime/connection_limit.py: those that have
 // sent the least go first.  To refuse new ones instead would let idle connections lock peers out.
@@ -36,6 +43,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	limitSilence(accepted)
 	if l.count.Load() >= int64(l.limit) {
 		l.makeRoom()
 	}
@@ -43,6 +51,17 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	l.open.Store(connection, nil)
 	l.count.Add(1)
 	return connection, nil
+}
+
+// limitSilence does what gRPC does only for a connection that is not wrapped.  It fails only for one that has ended.
+func limitSilence(accepted net.Conn) {
+	raw, err := accepted.(*net.TCPConn).SyscallConn()
+	if err != nil || runtime.GOOS != "linux" {
+		return
+	}
+	_ = raw.Control(func(handle uintptr) {
+		_ = syscall.SetsockoptInt(int(handle), syscall.IPPROTO_TCP, tcpUserTimeout, int(callerSilence.Milliseconds()))
+	})
 }
 
 // makeRoom frees an eighth of the limit.  Of equal connections the oldest goes: a new one has had no time to send.

@@ -13,9 +13,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// tcpUserTimeout is the number of Linux's option, which package syscall does not name.
-const tcpUserTimeout = 18
-
 // A peer that was gone is reached within a second after its return, and one that is cut off does not keep a connection.
 func TestAConnectionToAPeerEndsWithItAndComesBackWithIt(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
