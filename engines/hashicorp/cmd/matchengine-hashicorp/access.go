@@ -41,7 +41,7 @@ func openAccess(folder string) (access, error) {
 	return access{
 		grpc.WithTransportCredentials(peers),
 		[]grpc.ServerOption{
-			grpc.Creds(credentials.NewTLS(files.Server())),
+			grpc.Creds(rankingCredentials{credentials.NewTLS(files.Server())}),
 			grpc.UnaryInterceptor(checkRequest),
 			grpc.StreamInterceptor(checkStream),
 		},

@@ -10,6 +10,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"google.golang.org/grpc/credentials"
+
+	"matchengine/engines/hashicorp/internal/certificates"
 )
 
 // tcpUserTimeout is the number of Linux's option, which package syscall does not name.
@@ -18,8 +22,14 @@ const tcpUserTimeout = 18
 // callerSilence is how long a caller's machine may leave data unconfirmed before its connection ends; gRPC's default.
 const callerSilence = 20 * time.Second
 
-// limitedListener ends connections when there are too many, by the rule of runtime/connection_limit.py: those that have
-// sent the least go first.  To refuse new ones instead would let idle connections lock peers out.
+// Ranks of connections, by their certificates; 0 without one.  Bytes alone would not do, because anyone can send many.
+const (
+	clientRank = 1
+	nodeRank   = 2
+)
+
+// limitedListener ends connections when there are too many: those of the lowest rank, and of these those that have
+// sent the least.  To refuse new ones instead would let idle connections lock peers out.
 type limitedListener struct {
 	net.Listener
 	limit    int
@@ -68,15 +78,17 @@ func limitSilence(accepted net.Conn) {
 func (l *limitedListener) makeRoom() {
 	type seen struct {
 		*countedConnection
-		bytes int64 // a copy, which does not change during the sort
+		rank, bytes int64 // copies, which do not change during the sort
 	}
 	var all []seen
 	l.open.Range(func(key, _ any) bool {
 		connection := key.(*countedConnection)
-		all = append(all, seen{connection, connection.received.Load()})
+		all = append(all, seen{connection, connection.rank.Load(), connection.received.Load()})
 		return true
 	})
-	slices.SortFunc(all, func(a, b seen) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), a.began.Compare(b.began)) })
+	slices.SortFunc(all, func(a, b seen) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.bytes, b.bytes), a.began.Compare(b.began))
+	})
 	surplus := all[:max(0, len(all)-l.limit*7/8)]
 	for _, connection := range surplus {
 		_ = connection.Close()
@@ -87,11 +99,31 @@ func (l *limitedListener) makeRoom() {
 	}
 }
 
+// rankingCredentials are those of TLS, and give each connection of a limitedListener its rank.
+type rankingCredentials struct {
+	credentials.TransportCredentials
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (c rankingCredentials) ServerHandshake(accepted net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := c.TransportCredentials.ServerHandshake(accepted)
+	if err != nil {
+		return nil, nil, err
+	}
+	rank := int64(clientRank)
+	if certificates.NodeID(certificates.Identity(info.(credentials.TLSInfo).State)) != "" {
+		rank = nodeRank
+	}
+	accepted.(*countedConnection).rank.Store(rank)
+	return secured, info, nil
+}
+
 type countedConnection struct {
 	net.Conn
 	listener *limitedListener
 	began    time.Time
 	received atomic.Int64
+	rank     atomic.Int64
 }
 
 // Read implements net.Conn.
