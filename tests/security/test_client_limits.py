@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -132,23 +133,32 @@ def test_nodes_have_no_limit(certificates, tmp_path):
     assert {code for code, _ in calls} == {grpc.StatusCode.OK}
 
 
-def test_a_session_counts_while_it_is_being_opened_for_a_caller_that_has_given_up():
+@pytest.mark.parametrize("is_applied", [False, True])
+@pytest.mark.parametrize("most", [1, 2])
+def test_a_session_counts_once_while_it_is_being_opened_for_a_caller_that_has_given_up(most, is_applied):
+    sessions, has_read, proposed, decided = set(), asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def read_index():
+        has_read.set()
+
+    async def open_one(number):
+        if is_applied:
+            sessions.add(number)
+        proposed.set()
+        await decided.wait()
+        sessions.add(number)
+
     async def run():
         CALLER.set("trader tom")
-        limit, machine = SessionLimit(1, lambda: asyncio.sleep(0)), SessionMachine(RecordedExchange(1))
-        proposed, decided = asyncio.Event(), asyncio.Event()
-
-        async def open_one():
-            proposed.set()
-            await decided.wait()
-
-        first = asyncio.create_task(limit.admit(machine, open_one))
+        limit, machine = SessionLimit(most, read_index), SimpleNamespace(count_of=lambda _: len(sessions))
+        first = asyncio.create_task(limit.admit(machine, lambda: open_one(1)))
         await proposed.wait()
         first.cancel()
-        with pytest.raises(BusyError, match="sessions: trader tom has 1"):
-            await limit.admit(machine, pytest.fail)
+        has_read.clear()
+        second = asyncio.create_task(limit.admit(machine, lambda: open_one(2)))
+        await has_read.wait()
         decided.set()
-        await asyncio.wait([first])
-        await limit.admit(machine, open_one)
+        await asyncio.wait([first, second])
+        assert (len(sessions), isinstance(second.exception(), BusyError)) == (most, most == 1)
 
     asyncio.run(run())
