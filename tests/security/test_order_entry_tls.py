@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import shutil
 import socket
 import ssl
@@ -255,3 +256,24 @@ def test_binary_requests_count_in_the_memory_of_the_node(in_market):
     refused, other, used = in_market(use, request_memory=1)
     assert refused.text.startswith("request memory: trader tom would hold")
     assert (other.status, used) == (SessionStatus.OK, 2**19)
+
+
+@pytest.mark.parametrize("order_entry", [False, True])
+def test_orders_that_find_no_memory_are_repeated_and_executed_once(in_market, monkeypatch, order_entry):
+    async def use(market):
+        memory, requests = market.node.request_memory, itertools.count()
+        hold = memory.hold
+
+        def refuse_some(client, size):
+            hold(client, 2**30 if size and next(requests) in (5, 15) else size)
+
+        async with market.client("tom", order_entry=order_entry) as tom:
+            monkeypatch.setattr(memory, "hold", refuse_some)
+            answers = await asyncio.gather(*(tom.apply(order(number)) for number in range(1, 21)))
+        assert next(requests) > 20
+        assert {answer.status for answer in answers} == {SessionStatus.OK}
+        return market.machine.inner.engine, memory
+
+    engine, memory = in_market(use)
+    assert [each.cl_ord_id for each in engine.open_orders(ACCOUNT)] == list(range(1, 21))
+    assert (engine.reasons(), memory.used) == ({}, 0)
