@@ -6,14 +6,17 @@ import asyncio
 import contextlib
 
 import pytest
+from msgspec.structs import replace
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
-from matchengine.engines.native import native_engine, quiescence
+from matchengine.engines.native import native_engine, quiescence, rest
 from matchengine.engines.native.quiescence import Quiescence
 from matchengine.engines.native.ticker import Ticker
+from matchengine.errors import RefusedError
 from matchengine.raft.pace import Pace
 from matchengine.raft.settings import Timing
+from matchengine.raft.transfer import Transfer
 from matchengine.runtime.raft_node import RaftNode
 
 pytestmark = pytest.mark.integration
@@ -52,9 +55,9 @@ def slowdowns(monkeypatch):
 
 
 @contextlib.asynccontextmanager
-async def cluster(folder):
+async def cluster(folder, timing=TIMING):
     members = dict(zip("abc", free_addresses(3), strict=True))
-    configs = (NodeConfig(name, at, folder / name, members=members, timing=TIMING) for name, at in members.items())
+    configs = (NodeConfig(name, at, folder / name, members=members, timing=timing) for name, at in members.items())
     nodes = [RaftNode(config, Nothing()) for config in configs]
     await asyncio.gather(*(node.start() for node in nodes))
     try:
@@ -104,6 +107,32 @@ def test_a_leader_and_its_followers_notice_silence_by_themselves(tmp_path, slowd
                     engine.replica.tick()
                 await until(lambda: all(1 in slowdowns(node) for node in nodes))
 
+    asyncio.run(scenario())
+
+
+def test_the_heartbeat_after_a_read_is_punctual(tmp_path, slowdowns, monkeypatch):
+    async def scenario():
+        async with cluster(tmp_path, replace(TIMING, tick_ms=50)) as nodes:
+            leader, *_ = await quiescent(nodes, slowdowns)
+            engine = leader._engine
+            # One of two ticks lies between the regular heartbeats.
+            for _ in range(2):
+                await leader.read_index()
+                assert engine._ticker._pauses.ticks() == engine.replica.core.ticks.heartbeat_interval
+                engine.replica.tick()
+
+    monkeypatch.setattr(rest, "_CALM_MS", 0)
+    asyncio.run(scenario())
+
+
+def test_a_transfer_that_gets_no_answer_times_out_in_normal_ticks(tmp_path, slowdowns, monkeypatch):
+    async def scenario():
+        async with cluster(tmp_path) as nodes:
+            leader, *_ = await quiescent(nodes, slowdowns)
+            with pytest.raises(RefusedError, match="transfer timeout"):
+                await leader.transfer_leadership(None)
+
+    monkeypatch.setattr(Transfer, "go_on", lambda *_: None)
     asyncio.run(scenario())
 
 

@@ -170,7 +170,8 @@ class Node:
         self.heartbeats: list[float] = []
         self.is_dead = False
         self._calls: dict[int, Callable[[object], None]] = {}
-        self.ticker = Ticker(self._loop, TICK_S, self._tick, rest(self.raft.core))
+        self._heartbeat_ticks: dict[str, int] = {}
+        self.ticker = Ticker(self._loop, TICK_S, self._tick, rest(self.raft.core, self._heartbeat_ticks))
         self._woken_at = -1.0
 
     def _note_wake(self) -> None:
@@ -216,6 +217,7 @@ class Node:
         """Send ``request`` and take the answer."""
         if getattr(request, "is_heartbeat", False):
             self.heartbeats.append(self._loop.now)
+            self._heartbeat_ticks[to._name] = self.raft.core.now
 
         def answer(response: object) -> None:
             self._cluster.later(lambda: self.step(Answered(to._name, request, response)))
@@ -231,7 +233,7 @@ MEMBERS = Configuration(tuple(Server(name, name) for name in "abc"))
 class Single:
     """Allows no ticks together."""
 
-    def __init__(self, _: object) -> None:
+    def __init__(self, *_: object) -> None:
         pass
 
     def ticks(self) -> int:

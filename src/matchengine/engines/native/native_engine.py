@@ -150,7 +150,7 @@ class NativeEngine:
             on_stop=self._stopped,
             on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
         )
-        rest = Rest(self.replica.core)
+        rest = Rest(self.replica.core, self.replica.heartbeat_ticks)
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, rest)
         self._quiescence = Quiescence(self.replica, rest, self._ticker, self._network)
         self._storage.watch(self._storage_failed)

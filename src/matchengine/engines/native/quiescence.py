@@ -50,7 +50,7 @@ class Quiescence:
     def look(self) -> None:
         """Begin or end quiescence, after the core's ticks and events."""
         if self._ended is not None:
-            if not (self._is_idle(_FOLLOWER_IDLE_MS) and self._hears_all()):
+            if not (self._is_idle(_FOLLOWER_IDLE_MS) and self._is_settled()):
                 self._ended.set()
         elif self._is_idle(_IDLE_MS) and self._may_ask():
             self._ended = asyncio.Event()
@@ -82,12 +82,15 @@ class Quiescence:
     # --- the leader ------------------------------------------------------------------------
 
     def _may_ask(self) -> bool:
-        return self._core.role is Role.LEADER and self._loop.time() >= self._ask_at and self._hears_all()
+        return self._core.role is Role.LEADER and self._loop.time() >= self._ask_at and self._is_settled()
 
-    def _hears_all(self) -> bool:
-        """Whether all followers have the whole log and answer their heartbeats; True on a follower."""
+    def _is_settled(self) -> bool:
+        """Whether no transfer runs, and all followers have the whole log and answer in time; True on a follower."""
         status, late = self._replica.status(), 2 * self._core.ticks.heartbeat_interval
-        return all(peer.match == status.last_index and peer.last_contact < late for peer in status.peers)
+        # Commands are refused until a transfer ends, and its time limit is counted in ticks.
+        return not status.transfer_target and all(
+            peer.match == status.last_index and peer.last_contact < late for peer in status.peers
+        )
 
     async def _lead(self, ended: asyncio.Event) -> None:
         core = self._core

@@ -10,10 +10,11 @@ does a follower from the moment at which a heartbeat is late.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from matchengine.raft.core import Core
-from matchengine.raft.types import Index, Role, Term
+from matchengine.raft.types import Index, Role, ServerId, Term
 
 _CALM_MS: Final = 1000
 #: A heartbeat is late after this part of the heartbeat timeout.  HashiCorp's leaders send one after 10 to 20 % of it.
@@ -21,16 +22,16 @@ _LATE: Final = 4
 
 
 class Rest:
-    """Observes ``core``, which it never changes."""
+    """Observes ``core`` and the ticks of its last heartbeats, which it never changes."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, heartbeat_ticks: Mapping[ServerId, int]) -> None:
         self._core = core
+        self._heartbeat_ticks = heartbeat_ticks
         self._tick_ms = core.config.timing.tick_ms
         self._late = core.ticks.heartbeat_timeout // _LATE + 1
         self._state: tuple[Role, Term, Index] | None = None
-        #: The tick of the last disturbance, and that of the last heartbeats that this node sent.
+        #: The tick of the last disturbance.
         self._since = 0
-        self._beat = 0
 
     def disturb(self) -> None:
         """Something happened that asks for single ticks for a while."""
@@ -48,13 +49,15 @@ class Rest:
             self._state = state
             self.disturb()
         if core.role is Role.LEADER:
-            # Heartbeats stay punctual, because the next ones are due at the end of the ticks that are called together.
-            if core.outbox.requests:
-                self._beat = core.now
-            interval = core.ticks.heartbeat_interval
-            left = interval - (core.now - self._beat) % interval
-        else:
-            left = core.contact + self._late - core.now
-            if left <= 0:
-                self.disturb()
+            return self._until_heartbeat() if self.has_lasted(_CALM_MS) else 1
+        left = core.contact + self._late - core.now
+        if left <= 0:
+            self.disturb()
         return max(left, 1) if self.has_lasted(_CALM_MS) else 1
+
+    def _until_heartbeat(self) -> int:
+        """The ticks until the next heartbeat is due.  A read moves those of the voters, but not those of others."""
+        core, sent = self._core, self._heartbeat_ticks
+        interval = core.ticks.heartbeat_interval
+        ages = (core.now - sent[server.id] for server in core.membership.latest.servers if server.id in sent)
+        return interval - max((age % interval for age in ages), default=0)
