@@ -11,7 +11,9 @@ from rich.table import Table
 from rich.text import Text
 
 from matchengine.cli.feeds import _shown
+from matchengine.cli.main import main
 from matchengine.cli.show import console, open_order_line, order_table, show_reports
+from matchengine.client.exchange import ExchangeReader
 from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.data.archive import ArchiveProgress
 from matchengine.printable import json_line
@@ -73,3 +75,14 @@ def test_an_order_is_shown_with_its_text(capsys):
     console().print(order_table([order]))
     assert capsys.readouterr().out.count(order.text_id) == 2
     assert order.text_id in open_order_line(order)
+
+
+@pytest.mark.parametrize(("options", "told"), [([], "may be missing"), (["--json"], '"gap":true')])
+def test_a_followed_status_tells_that_phases_are_missing(monkeypatch, capsys, options, told):
+    async def statuses(_reader, _symbol):
+        for gap in (False, True, False):
+            yield pb.InstrumentStatusResponse(gap=gap)
+
+    monkeypatch.setattr(ExchangeReader, "follow_status", statuses)
+    assert main(["instrument", "status", "ACME", "--follow", *options]) == 0
+    assert capsys.readouterr().out.count(told) == 1

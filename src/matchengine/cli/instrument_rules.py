@@ -213,7 +213,7 @@ def status(
                 return
             known: pb.InstrumentStatusResponse | None = None
             async for found in reader.follow_status(symbol):
-                if known is None or found.phase_changes or _facts(found) != _facts(known):
+                if known is None or found.gap or found.phase_changes or _facts(found) != _facts(known):
                     _show(found, json=json)
                 known = found
 
@@ -243,6 +243,8 @@ def _phase_name(phase: int) -> str:
 
 def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
     rows = [("phase", _phase_name(status.rules.phase))]
+    if status.gap:
+        rows.append(("gap", "earlier phases may be missing"))
     rows += [(f"began at {clock(each.exchange_time)}", _phase_name(each.phase)) for each in status.phase_changes]
     if status.phase_ends:
         rows.append(("ends at", clock(status.phase_ends)))
