@@ -4,6 +4,7 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.client.exchange import ExchangeClient
+from matchengine.exchange.client_ids import number_of
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -66,3 +67,13 @@ def test_a_client_id_is_a_number_or_a_text(sent, name):
     assert (order.cl_ord_id or order.text_id) == name
     assert (order.partner or order.partner_text_id) == name
     assert (cancel.orig_cl_ord_id or cancel.orig_text_id) == name
+
+
+@pytest.mark.usefixtures("sent")
+def test_a_rejected_cancel_names_a_text_that_the_exchange_does_not_know(monkeypatch, capsys):
+    async def reject(_client, _commands):
+        return [pb.Report(exec_type="9", orig_cl_ord_id=number_of("typo"), reason="UNKNOWN_ORDER")]
+
+    monkeypatch.setattr(ExchangeClient, "send", reject)
+    assert main(["cancel", "typo"]) == 1
+    assert capsys.readouterr().out == "cancel rejected order typo  UNKNOWN_ORDER\n"

@@ -33,6 +33,7 @@ from matchengine.client.exchange import (
     OrderTerms,
 )
 from matchengine.errors import RefusedError
+from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.types import MAX_INT64
 from matchengine.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
@@ -172,7 +173,12 @@ def cancel(
 
     async def send() -> list[pb.Report]:
         async with ExchangeClient(addresses, tls=tls, account=account, name="cancel") as client:
-            return await client.cancel(id)
+            reports = await client.cancel(id)
+        # The exchange knows only the number of a text that no order has.
+        for report in reports:
+            if isinstance(id, str) and report.orig_cl_ord_id == number_of(id):
+                report.orig_text_id = id
+        return reports
 
     return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
 
