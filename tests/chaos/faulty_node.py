@@ -30,9 +30,9 @@ def _execute_every_time(self: SessionMachine, entry: Entry, command: SessionComm
     return encode_answer(SessionStatus.OK, entry.index, result, place)
 
 
-def _last_longer(order: NewOrder, engine: MatchingEngine, invalid: int) -> tuple[bytes, int]:
+def _last_longer(order: NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
     order.expire_time += AN_HOUR if order.expire_time else 0
-    return _TERMS(order, engine, invalid)
+    return _TERMS(order, engine, level, invalid)
 
 
 def _commit_nothing_after_a_restart() -> None:
