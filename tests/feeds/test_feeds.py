@@ -249,6 +249,27 @@ def test_what_a_feed_and_a_history_keep_is_bounded():
     assert 25 < len(feed._spans) < 50, "as far as the history goes"
 
 
+def test_a_busy_feed_has_the_room_that_others_do_not_use():
+    node = Node()
+    node.books = BookFeeds(node.exchange.engine, node.exchange.history, most_bytes=10_000)
+    first, second = node.books.follow(1), node.books.follow(2)
+
+    def fill(*instruments):
+        for name in range(node.index, node.index + 50):
+            node.execute(batch(*(new(2 * name + each, SELL, 1, 100, instrument=each) for each in instruments)))
+            node.catch_up()
+
+    fill(1)
+    assert 9_000 < first.size <= 10_000
+    fill(1, 2)
+    assert min(first.size, second.size) > 4_500
+    assert first.size + second.size <= 10_000
+    node.books.leave(first)
+    node.books.follow(1)
+    fill(2)
+    assert 9_000 < second.size <= 10_000
+
+
 @pytest.fixture
 def picked(monkeypatch):
     """The numbers of the feeds for which records were picked, each time for a whole chunk."""
@@ -287,7 +308,7 @@ def test_a_feed_keeps_no_batch_of_which_it_has_little(picked):
     node.execute(batch(new(1, SELL, 1, 100), *(new(name, SELL, 1, 100, account=2) for name in range(1, 100))))
     node.catch_up()
     assert picked == [[1]]
-    assert feed._bytes < 500
+    assert feed.size < 500
     assert len(spans(feed)) == 1 == len(picked)
 
 

@@ -79,7 +79,8 @@ class Feed:
         self._spans: deque[Span] = deque()
         #: For each span, the position of its batch.
         self._positions: deque[int] = deque()
-        self._bytes = 0
+        #: Memory in bytes.
+        self.size = 0
 
     def has(self, position: int) -> bool:
         """Whether what the batch at ``position`` did is here, or what a later one did."""
@@ -91,17 +92,17 @@ class Feed:
         self.sequence = span.sequence
         self._spans.append(span)
         self._positions.append(position)
-        self._bytes += span.size
+        self.size += span.size
         while self.is_full and len(self._spans) > 1:
             gone = self._spans.popleft()
-            self._bytes -= gone.size
+            self.size -= gone.size
             self.start = gone.sequence
             self.position = self._positions.popleft() + 1
 
     @property
     def is_full(self) -> bool:
         """Whether the oldest spans have to go."""
-        return self._bytes > self.most_bytes or len(self._spans) > self._most_spans
+        return self.size > self.most_bytes or len(self._spans) > self._most_spans
 
     def add_before(self, position: int, batch: AppliedBatch, count: int, kept: Records | AppliedBatch) -> None:
         """Add what the batch at ``position`` did, the one before ``start``."""
@@ -110,7 +111,7 @@ class Feed:
         self.position = position
         self._spans.appendleft(span)
         self._positions.appendleft(position)
-        self._bytes += span.size
+        self.size += span.size
 
     def since(self, sequence: int, most_bytes: int) -> list[Span] | None:
         """The spans that end behind ``sequence``, at least one if there is one, and no more than fit ``most_bytes``.

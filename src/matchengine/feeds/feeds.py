@@ -42,6 +42,8 @@ class Feeds(ABC):
         self._history = history
         self._most_bytes = most_bytes
         self._feeds: dict[int, Feed] = {}
+        #: The sizes of these feeds together.
+        self._bytes = 0
         #: Knows the numbers of all feeds, or None if feeds have come or gone since it was made.
         self._splitter: RecordSplitter | None = None
         self._position = history.end
@@ -99,6 +101,7 @@ class Feeds(ABC):
         feed.followers -= 1
         if not feed.followers:
             del self._feeds[feed.number]
+            self._bytes -= feed.size
             self._splitter = None
 
     def _new(self, number: int) -> Feed:
@@ -120,8 +123,8 @@ class Feeds(ABC):
         return self._splitter
 
     def _share_with(self, feed: Feed) -> None:
-        """Give a feed that has followers as much room as each of the others."""
-        feed.most_bytes = self._most_bytes // len(self._feeds)
+        """Give a feed that has followers the room that the others do not use, and at least an equal part of all."""
+        feed.most_bytes = max(self._most_bytes // len(self._feeds), self._most_bytes - self._bytes + feed.size)
 
     # --- reading the history ---------------------------------------------------------------
 
@@ -131,7 +134,7 @@ class Feeds(ABC):
         if self._position < self._history.begin:
             if not self._history.is_current:
                 return
-            self._position = self._history.end
+            self._position, self._bytes = self._history.end, 0
             for feed in self._feeds.values():
                 feed.restart(self._sequence_of(feed.number), self._position)
                 self.changed.add(feed)
@@ -147,7 +150,9 @@ class Feeds(ABC):
                 # Its last follower may have left during a pause, or the one who read this batch before gave up in one.
                 if followed is not None and not followed.has(self._position):
                     self._share_with(followed)
+                    before = followed.size
                     followed.add(self._position, batch, count, kept)
+                    self._bytes += followed.size - before
                     self.changed.add(followed)
                 added += 1
                 if added % _SPANS == 0:
@@ -170,7 +175,10 @@ class Feeds(ABC):
                 return  # somebody else has extended it, or it has begun again
             feed.position = position
             if feed.number in parts:
+                before = feed.size
                 feed.add_before(position, batch, *parts[feed.number])
+                if feed.followers:
+                    self._bytes += feed.size - before
             read += 1
             if read % _BATCHES == 0:
                 yield
