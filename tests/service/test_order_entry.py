@@ -198,7 +198,7 @@ async def test_the_life_of_an_order(trading):
 
 @pytest.mark.parametrize("in_slices", [False, True])
 async def test_the_loop_gets_its_turns_while_a_sweep_is_put_into_words(trading, monkeypatch, in_slices):
-    turn, in_turn, translate = 0, Counter(), translation._fill_in
+    turn, in_turn, translate = 0, Counter(), translation.fill_in_report
 
     async def count_turns():
         nonlocal turn
@@ -210,7 +210,7 @@ async def test_the_loop_gets_its_turns_while_a_sweep_is_put_into_words(trading, 
         in_turn[turn] += 1
         return translate(*arguments)
 
-    monkeypatch.setattr(translation, "_fill_in", report)
+    monkeypatch.setattr(translation, "fill_in_report", report)
     async with trading() as trader:
         makers = [packed_new(n, Side.SELL, 1, 10_000) for n in range(1, 1001)]
         await trader.stub.Submit(trader.request(packed=packed_batch(*makers)))

@@ -15,10 +15,11 @@ from matchengine.exchange.types import CommandType, Side
 from matchengine.feeds.feeds import AccountFeeds
 from matchengine.service import (
     executions,
-    feeds,
     level_changes,
     market_data,
+    trade_stream,
 )
+from matchengine.service.followers import Followers
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
@@ -163,7 +164,8 @@ async def test_an_order_is_remembered_by_its_earlier_name(market):
 
 
 async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
-    monkeypatch.setattr(feeds, "UPDATES_PER_SLICE", 7)
+    monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 7)
+    monkeypatch.setattr(Followers, "packed_per_slice", 7)
     monkeypatch.setattr(level_changes, "_MOST_BYTES", 1_000)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 60)))

@@ -280,7 +280,7 @@ async def test_a_sweep_too_large_for_a_unary_call_says_how_to_get_it(
     async with serving(exchange_node, exchange_services) as channel:
         session, stub = await prepared(channel)
         monkeypatch.setattr(request_stream, "MAX_UNARY_BYTES", COUNT * 30)
-        monkeypatch.delattr(translation, "_fill_in")  # it is not even translated
+        monkeypatch.delattr(translation, "fill_in_report")  # it is not even translated
         text, _ = await failing(stub.Submit(sweep(session, typed=typed)), grpc.StatusCode.OUT_OF_RANGE)
         assert text.startswith("sequence: 3 took effect")
 

@@ -63,6 +63,16 @@ def test_followers_of_a_busy_node_get_their_share_of_its_processor_time(clock, l
     assert sum(waits[-50:]) == pytest.approx(50 * 0.01 * (1 - part) / (part * load + LEAST_SHARE), rel=0.1)
 
 
+def test_sending_packed_records_counts_as_work(clock):
+    share = WorkShare()
+    with share.working():
+        clock.work(AT_ONCE_S / 2)
+    share.count_packed(1_000_000)
+    assert not share.is_used_up
+    share.count_packed(20_000_000)
+    assert share.is_used_up
+
+
 def test_a_busy_node_tells_when_its_share_is_used_up(clock):
     share = WorkShare()
     assert not share.is_used_up

@@ -13,6 +13,7 @@ import grpc
 
 from matchengine.client.channel_pool import Channels, TlsPath
 from matchengine.client.contracts import ATTEMPT_S
+from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.client.feeds import FeedNodes, SharedReports, report_batches, reports, statuses, trade_batches, trades
 from matchengine.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.client.leader_finder import parse_addresses
@@ -251,14 +252,15 @@ class ExchangeReader:
         """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
         return reports(self._nodes, self.account, after)
 
-    def trade_batches(self, symbol: str, *, after: int = 0) -> AsyncGenerator[pb.TradesResponse]:
-        """The trades behind ``after`` as the nodes send them, each response with the sequence that it leads to.
+    def trade_batches(self, symbol: str, *, after: int = 0) -> AsyncGenerator[TradeBatch]:
+        """The trades behind ``after`` as the nodes send them, each batch with the sequence that it leads to.
 
-        What the nodes have forgotten is left out; the response behind it has ``gap``.
+        What the nodes have forgotten is left out; the batch behind it has ``gap``.  A batch is translated when its
+        ``trades`` are read.
         """
         return trade_batches(self._nodes, symbol, after)
 
-    def report_batches(self, *, after: int = 0) -> AsyncGenerator[pb.ReportsResponse]:
+    def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
         """The reports of the account's orders, as :meth:`trade_batches`."""
         return report_batches(self._nodes, self.account, after)
 

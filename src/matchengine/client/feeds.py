@@ -9,8 +9,10 @@ from contextlib import aclosing
 from typing import Any, Final, TypeAlias, TypeVar
 
 import grpc
+import msgspec
 
 from matchengine.client.channel_pool import Channels
+from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.client.grpc_calls import may_retry
 from matchengine.client.leader_finder import pause
 from matchengine.errors import GapError, NoLeaderError, RefusedError
@@ -117,36 +119,32 @@ async def _next(call: Any) -> Any:
         return await call.read()
 
 
-async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.TradesResponse]:
+async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[TradeBatch]:
     """Each trade once, with the sequences; behind a gap (``gap``) come the trades that are known."""
     last_id = 0
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
-        return stub.Trades(pb.TradesRequest(symbol=symbol, after=sequence))
+        return stub.Trades(pb.TradesRequest(symbol=symbol, after=sequence, packed=True))
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
             after = response.sequence
-            if response.trades and response.trades[0].trade_id <= last_id:
-                # After an interruption within a batch, its first trades come again.
-                new = [trade for trade in response.trades if trade.trade_id > last_id]
-                del response.trades[:]
-                response.trades.extend(new)
-            if response.trades:
-                last_id = response.trades[-1].trade_id
-            yield response
+            # After an interruption within a batch, its first trades come again.
+            batch = TradeBatch(response, last_id)
+            last_id = batch.last_id
+            yield batch
 
 
-async def report_batches(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[pb.ReportsResponse]:
+async def report_batches(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[ReportBatch]:
     """Each report of an account's orders once, in order; gaps as in :func:`trade_batches`."""
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
-        return stub.Reports(pb.ReportsRequest(account=account, after=sequence))
+        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True))
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
             after = response.sequence
-            yield response
+            yield ReportBatch(response)
 
 
 class SharedReports:
@@ -194,8 +192,8 @@ class SharedReports:
             self._requests.put_nowait(pb.ManyReportsRequest(number=number))
         # Other nodes may know what is missing.  A stream of its own asks them all.
         async with aclosing(report_batches(self._nodes, account, after)) as batches:
-            async for batch in batches:
-                yield batch
+            async for own in batches:
+                yield own.typed()
 
 
 class _Followed:
@@ -223,7 +221,7 @@ async def trades(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGener
             _require_no_gap(response, f"trades of {symbol}", after)
             after = response.sequence
             for trade in response.trades:
-                yield trade
+                yield pb.Trade(**msgspec.structs.asdict(trade))
 
 
 async def reports(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[pb.Report]:
@@ -248,6 +246,6 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
             yield response
 
 
-def _require_no_gap(response: pb.TradesResponse | pb.ReportsResponse, what: str, after: int | None) -> None:
+def _require_no_gap(response: TradeBatch | ReportBatch, what: str, after: int | None) -> None:
     if response.gap:
         raise GapError(f"{what}: those behind sequence {after} are no longer known; begin again without it")

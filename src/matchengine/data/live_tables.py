@@ -12,8 +12,8 @@ from matchengine.data.tables import joined, level_table, report_table, trade_tab
 if TYPE_CHECKING:
     from collections.abc import Generator
 
+    from matchengine.client.feed_batches import TradeBatch
     from matchengine.sync import ExchangeReader
-    from matchengine.v1 import exchange_pb2 as pb
 
 
 def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:
@@ -23,7 +23,7 @@ def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:
     """
     now = reader.depth(symbol, 1).sequence
     tables = [trade_table([])]
-    with closing(cast("Generator[pb.TradesResponse]", reader.trade_batches(symbol, after=after))) as responses:
+    with closing(cast("Generator[TradeBatch]", reader.trade_batches(symbol, after=after))) as responses:
         while after < now:
             response = next(responses)
             tables.append(trade_table(response.trades))

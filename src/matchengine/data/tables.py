@@ -11,6 +11,7 @@ from typing import Final
 
 import pyarrow as pa
 
+from matchengine.typed_records import TradeRow
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 behind it.
@@ -25,7 +26,7 @@ _ACTIONS: Final = {
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: None, pb.SIDE_BUY: "buy", pb.SIDE_SELL: "sell"}
 
 
-def trade_table(trades: Sequence[pb.Trade]) -> pa.Table:
+def trade_table(trades: Sequence[pb.Trade | TradeRow]) -> pa.Table:
     """One row for each trade; ``taker`` is the side that came last, and null in an auction."""
     return pa.table(
         {

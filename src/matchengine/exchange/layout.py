@@ -78,6 +78,11 @@ TERMS: Final = Struct("<BBBxiqqqqQ")
 #: what goes from it (REDUCED, TRADED; it is gone when nothing is left).  ``side`` is that of the order in the book.
 BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 
+#: trade_id, price, quantity, index, exchange time (ns), the taker's side (0 in an auction)
+#:
+#: A trade as everyone may see it, in the feed of trades.  It names no order and no account.
+TRADE: Final = Struct("<QqqQqB7x")
+
 #: The same bytes as :data:`COMMAND`, read as words: type | side << 8 | how << 16 | flags << 24,
 #: instrument, account, invalid, cl_ord_id, orig_cl_ord_id, price, quantity.
 COMMAND_WORDS: Final = Struct("<IIIIQQqq")

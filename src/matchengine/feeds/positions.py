@@ -85,6 +85,19 @@ class AccountPositions:
         self.sequence += 1
         return self._add(report, 1) if report[0] == ExecType.TRADE else None
 
+    def take_all(self, reports: bytes) -> list[tuple[int, int, int]]:
+        """Go behind the next packed reports; returns (place, instrument, new position) of each booked trade."""
+        self.sequence += len(reports) // REPORT.size
+        return self._add_all(reports, 1)
+
+    def _add_all(self, reports: bytes, sign: int) -> list[tuple[int, int, int]]:
+        booked = []
+        for place in trades_in(reports) if self._last_trades else ():
+            trade = REPORT.unpack_from(reports, place * REPORT.size)
+            if (position := self._add(trade, sign)) is not None:
+                booked.append((place, trade[5], position))
+        return booked
+
     def _add(self, trade: tuple[int, ...], sign: int) -> int | None:
         side, instrument, trade_id, quantity = trade[2], trade[5], trade[10], trade[13]
         if trade_id <= self._last_trades.get(instrument, trade_id):
@@ -104,8 +117,7 @@ class AccountPositions:
         while at < end and (spans := feed.since(at, _SOME_BYTES)):
             for _, data in pieces_behind(spans, at):
                 reports = data[: (end - at) * REPORT.size]
-                for place in trades_in(reports):
-                    self._add(REPORT.unpack_from(reports, place * REPORT.size), sign)
+                self._add_all(reports, sign)
                 count = len(reports) // REPORT.size
                 at += count
                 looked += count

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from matchengine.answers import pieces
 from matchengine.exchange.layout import REPORT
 from matchengine.service.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
 from matchengine.service.grants import require_account
+from matchengine.service.node_exchange import engine_of
+from matchengine.service.packed_reports import ReportPacker
 from matchengine.service.translation import Translator
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
-    from matchengine.feeds.feed import Feed
+    from matchengine.feeds.feed import Feed, Span
     from matchengine.feeds.positions import AccountPositions
     from matchengine.runtime.raft_node import RaftNode
 
@@ -69,7 +72,9 @@ class AccountReports:
         response.gap = gap
         return response
 
-    async def news(self, new_response: Callable[[], pb.ReportsResponse]) -> AsyncIterator[pb.ReportsResponse]:
+    async def news(
+        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
+    ) -> AsyncIterator[pb.ReportsResponse]:
         """All that is new, in slices; without news, how the account stands, if that is known.
 
         Raises ForbiddenError if the account was revoked.
@@ -91,16 +96,30 @@ class AccountReports:
             if self.is_known:  # otherwise the client is ahead of this node
                 yield self.stand(new_response(), gap=spans is None)
             return
-        response: pb.ReportsResponse | None = None
-        for span in spans:
-            start = (self.sequence - span.previous) * REPORT.size
-            for data in pieces(span.records, UPDATES_PER_SLICE * REPORT.size, start):
-                response = response or new_response()
-                with self.share.working():
-                    self._source.translator.add_own_reports(response, data, span, self._positions)
-                response.sequence = self.sequence
-                if len(response.reports) >= UPDATES_PER_SLICE:
-                    yield response
-                    response = None
-        if response is not None:
+        most = followers.packed_per_slice if is_packed else UPDATES_PER_SLICE
+        news = self._pieces(spans, most)
+        while self.sequence < spans[-1].sequence:
+            response, first = new_response(), self.sequence
+            with self.share.working():
+                add = self._filler(response, is_packed=is_packed)
+                for data, span in news:
+                    add(data, span)
+                    if self.sequence - first >= most:
+                        break
+            if is_packed:
+                self.share.count_packed((self.sequence - first) * REPORT.size)
+            response.sequence = self.sequence
             yield response
+
+    def _pieces(self, spans: list[Span], most: int) -> Iterator[tuple[bytes, Span]]:
+        """The reports that the client has not heard, at most ``most`` at a time."""
+        for span in spans:
+            for data in pieces(span.records, most * REPORT.size, (self.sequence - span.previous) * REPORT.size):
+                yield data, span
+
+    def _filler(self, response: pb.ReportsResponse, *, is_packed: bool) -> Callable[[bytes, Span], None]:
+        """A function that adds the next reports to a response, and takes the positions behind them."""
+        source, positions = self._source, self._positions
+        if is_packed:
+            return ReportPacker(response.packed, engine_of(source.node), self.feed.number, positions).add
+        return partial(source.translator.add_own_reports, response, positions=positions)

@@ -2,32 +2,30 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.message import DecodeError
 
-from matchengine.answers import pieces
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import BOOK_UPDATE
-from matchengine.exchange.types import Side, UpdateAction
 from matchengine.feeds.succession import first_behind, has_ended
+from matchengine.feeds.trades import RecentTrades
 from matchengine.service.account_reports import ReportSource
 from matchengine.service.book_changes import BookChanges, R
 from matchengine.service.errors import abort, streaming, unary
 from matchengine.service.executions import Executions
-from matchengine.service.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
+from matchengine.service.followers import Followers
 from matchengine.service.grants import require_account
-from matchengine.service.instrument_status import InstrumentStatuses, with_phase_changes
+from matchengine.service.instrument_status import InstrumentStatuses, wire_instrument, with_phase_changes
 from matchengine.service.level_changes import LevelChanges
 from matchengine.service.level_checks import require_level
 from matchengine.service.many_reports import ManyReportsStream
 from matchengine.service.market_data import find_instrument
 from matchengine.service.node_exchange import engine_of, recorded_exchange_of
 from matchengine.service.order_changes import OrderChanges
+from matchengine.service.rests import LEVELS_S, ORDERS_S, RECORDS_S, rest
 from matchengine.service.strict import unparsable
+from matchengine.service.trade_stream import TradeStream
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsServicer, add_FeedsServicer_to_server
 
@@ -36,13 +34,11 @@ if TYPE_CHECKING:
 
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange_machine import RecordedExchange
-    from matchengine.feeds.feed import Feed, Span
+    from matchengine.feeds.feed import Feed
     from matchengine.feeds.feeds import Feeds
     from matchengine.runtime.raft_node import RaftNode
 
 SERVICE: Final = "matchengine.v1.Feeds"
-_TRADES: Final = re.compile(b"[%c%c%c]" % (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN))
-M = TypeVar("M")
 
 
 class FeedsService(FeedsServicer):
@@ -54,6 +50,7 @@ class FeedsService(FeedsServicer):
         self._followers = Followers(node, exchange)
         self._levels = LevelChanges(node, self._followers)
         self._orders = OrderChanges(node, self._followers)
+        self._trades = RecentTrades()
         self._reports = ReportSource(node, self._followers)
         self._executions = Executions(node, self._followers, exchange.history)
         self._statuses = InstrumentStatuses(node)
@@ -61,20 +58,21 @@ class FeedsService(FeedsServicer):
     @streaming
     async def Book(self, request: pb.BookRequest, send: Callable[[pb.BookResponse], Awaitable[None]]) -> None:
         """A book by price."""
-        await self._follow_book(self._levels, request, send)
+        await self._follow_book(self._levels, request, send, LEVELS_S)
 
     @streaming
     async def BookByOrder(
         self, request: pb.BookByOrderRequest, send: Callable[[pb.BookByOrderResponse], Awaitable[None]]
     ) -> None:
         """A book by order."""
-        await self._follow_book(self._orders, request, send)
+        await self._follow_book(self._orders, request, send, ORDERS_S)
 
     async def _follow_book(
         self,
         changes: BookChanges[Any, Any, R],
         request: pb.BookRequest | pb.BookByOrderRequest,
         send: Callable[[R], Awaitable[None]],
+        longest_rest_s: float,
     ) -> None:
         instrument = await self._instrument(request.symbol, request.after if request.HasField("after") else None)
         books = self._followers.books
@@ -86,27 +84,25 @@ class FeedsService(FeedsServicer):
                 sequence = await self._send_all(await changes.whole(instrument), send)
             while not self._has_seen_all(instrument, sequence):
                 await self._followers.news(feed, sequence)
+                previous = sequence
                 sequence = await self._send_all(await changes.since(sequence, feed, instrument), send)
+                await rest(feed, previous, sequence, longest_rest_s)
 
     @streaming
     async def Trades(self, request: pb.TradesRequest, send: Callable[[pb.TradesResponse], Awaitable[None]]) -> None:
         """The trades of an instrument."""
         after = request.after if request.HasField("after") else None
         instrument = await self._instrument(request.symbol, after)
+        description = wire_instrument(engine_of(self._node), instrument) if request.packed else None
+        stream = TradeStream(self._followers, self._trades, instrument, description, send)
         async with self._followers.follow(self._followers.books, instrument.number) as feed:
             sequence = await self._start(self._followers.books, feed, after)
             await send(pb.TradesResponse(sequence=sequence))
             while not self._has_seen_all(instrument, sequence):
                 if not await self._followers.news(feed, sequence):
                     await send(pb.TradesResponse(sequence=sequence))
-                spans = feed.since(sequence, READ_BYTES)
-                if spans is None:
-                    # The feed may move on while this is sent, and the client must hear of that as well.
-                    sequence = feed.start
-                    await send(pb.TradesResponse(sequence=sequence, gap=True))
-                elif spans:
-                    await self._send_trades(spans, sequence, instrument, send)
-                    sequence = spans[-1].sequence
+                previous, sequence = sequence, await stream.send_news(feed, sequence)
+                await rest(feed, previous, sequence, RECORDS_S)
 
     @streaming
     async def Reports(self, request: pb.ReportsRequest, send: Callable[[pb.ReportsResponse], Awaitable[None]]) -> None:
@@ -119,9 +115,11 @@ class FeedsService(FeedsServicer):
                 await send(account.stand(pb.ReportsResponse()))
             while True:
                 await self._followers.news(account.feed, account.sequence)
-                async for response in account.news(pb.ReportsResponse):
+                previous = account.sequence
+                async for response in account.news(pb.ReportsResponse, is_packed=request.packed):
                     await send(response)
                     await account.share.wait()
+                await rest(account.feed, previous, account.sequence, RECORDS_S)
 
     async def ManyReports(
         self, _requests: object, context: grpc.aio.ServicerContext[pb.ManyReportsRequest, pb.ManyReportsResponse]
@@ -165,37 +163,14 @@ class FeedsService(FeedsServicer):
                     return
                 status, mark = await self._statuses.change(instrument, mark)
 
-    async def _send_trades(
-        self,
-        spans: list[Span],
-        sequence: int,
-        instrument: Instrument,
-        send: Callable[[pb.TradesResponse], Awaitable[None]],
-    ) -> None:
-        """Send the trades of spans that begin at ``sequence``, in slices: one batch may have made a million of them."""
-        response = pb.TradesResponse(sequence=sequence, more=True)
-        for span in spans:
-            for data in pieces(span.records, UPDATES_PER_SLICE * BOOK_UPDATE.size):
-                with self._followers.share.working():
-                    _add_trades(response, data, span, instrument)
-                if len(response.trades) >= UPDATES_PER_SLICE:
-                    await self._send(response, send)
-                    response = pb.TradesResponse(sequence=sequence, more=True)
-        response.sequence, response.more = spans[-1].sequence, False
-        await self._send(response, send)
-
     async def _send_all(self, responses: Iterable[R], send: Callable[[R], Awaitable[None]]) -> int:
-        """Send responses; returns the sequence of the last one."""
+        """Send responses about a book, each when there is time for it; returns the sequence of the last one."""
         sequence = 0
         for response in responses:
-            await self._send(response, send)
+            await send(response)
+            await self._followers.share.wait()
             sequence = response.sequence
         return sequence
-
-    async def _send(self, response: M, send: Callable[[M], Awaitable[None]]) -> None:
-        """Send one of many responses about a book, and wait until there is time for the next one."""
-        await send(response)
-        await self._followers.share.wait()
 
     # --- where a stream begins -------------------------------------------------------------
 
@@ -220,29 +195,6 @@ class FeedsService(FeedsServicer):
             return feed.sequence
         await self._followers.reach_back(feeds, feed, after)
         return after
-
-
-def _add_trades(response: pb.TradesResponse, updates: bytes, span: Span, instrument: Instrument) -> None:
-    add = response.trades.add
-    # Few updates are trades, so only these are unpacked.  The action is the first byte of an update.
-    for found in _TRADES.finditer(updates[:: BOOK_UPDATE.size]):
-        start = found.start() * BOOK_UPDATE.size
-        action, side, _, _, _, price, quantity, trade_id = BOOK_UPDATE.unpack_from(updates, start)
-        add(
-            trade_id=trade_id,
-            price=format_price(instrument, price),
-            quantity=format_quantity(instrument, quantity),
-            taker_side=_taker_side(action, side),
-            index=span.index,
-            exchange_time=span.time,
-        )
-
-
-def _taker_side(action: int, side: int) -> pb.Side:
-    """The update has the side of the order that was in the book.  In an auction, both were."""
-    if action == UpdateAction.CROSSED:
-        return pb.SIDE_UNSPECIFIED
-    return pb.SIDE_SELL if side == Side.BUY else pb.SIDE_BUY
 
 
 def add_feeds(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from matchengine.errors import BusyError
@@ -13,7 +13,7 @@ from matchengine.feeds.feeds import AccountFeeds, BookFeeds, Feeds
 from matchengine.feeds.positions import AccountPositions
 from matchengine.security.caller import CLIENT
 from matchengine.service.pauses import paced
-from matchengine.service.work_share import TRADERS_SHARE, WorkShare
+from matchengine.service.work_share import TRADERS_SHARE, TRADES_SHARE, WorkShare
 
 if TYPE_CHECKING:
     from matchengine.exchange_machine import RecordedExchange
@@ -26,6 +26,9 @@ QUIET_S: Final = 4.0
 READ_BYTES: Final = 256 * 1024
 #: Book updates or reports in one message; making it takes a millisecond.
 UPDATES_PER_SLICE: Final = 256
+#: Packed records in one message, and in those of all followers together: a client that hangs keeps one in memory.
+_PACKED_PER_SLICE: Final = 2048
+_PACKED_FOR_ALL: Final = 65_536
 #: An account that has more news than this at a time has a program that sends thousands of orders together, and does not
 #: wait for their reports.
 _MOST_TO_TRADE: Final = 512
@@ -54,14 +57,17 @@ class Followers:
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
+        #: Set when a follower begins to wait for news.
+        self._wanted = asyncio.Event()
         self._reading = asyncio.Lock()
         #: Held while earlier positions are found: each step of that takes milliseconds.
         self._going_back = asyncio.Lock()
         self._news: dict[Feed, asyncio.Event] = {}
         #: Those who follow many accounts; see :meth:`told_of`.
         self._listeners: dict[Feed, set[Callable[[], bool]]] = {}
-        #: What is done for a single follower counts here, or in the other one: see :meth:`share_of`.
+        #: What is done for a single follower counts here, or in one of the others: see :meth:`share_of`.
         self.share = WorkShare()
+        self.trades_share = WorkShare(TRADES_SHARE)
         self._traders_share = WorkShare(TRADERS_SHARE)
         node.add_metric("feed_subscribers", "Open streams of books, trades and reports.", lambda: self._count)
 
@@ -142,6 +148,7 @@ class Followers:
         try:
             async with asyncio.timeout(QUIET_S):
                 while feed.sequence <= sequence and self._engine.listings == listings:
+                    self._wanted.set()
                     await self._news.setdefault(feed, asyncio.Event()).wait()
         except TimeoutError:
             await self.require_current([(feed, sequence)])
@@ -163,12 +170,18 @@ class Followers:
         """Call ``listener()`` whenever there is news of a feed; it returns whether that causes one more message."""
         listeners = self._listeners.setdefault(feed, set())
         listeners.add(listener)
+        self._wanted.set()
         try:
             yield
         finally:
             listeners.discard(listener)
             if not listeners:
                 self._listeners.pop(feed, None)
+
+    @property
+    def packed_per_slice(self) -> int:
+        """How many packed records a message may have now."""
+        return max(UPDATES_PER_SLICE, min(_PACKED_PER_SLICE, _PACKED_FOR_ALL // max(self._count, 1)))
 
     def share_of(self, account: Feed, sequence: int) -> WorkShare:
         """Where the work for a follower of an account counts, which has heard everything up to a sequence."""
@@ -214,6 +227,15 @@ class Followers:
                     event.set()
                 self._news.clear()
             await asyncio.sleep(max(_BUSY_PAUSE_S if self._all_wait() else _PAUSE_S, told * _MESSAGE_S))
+            await self._until_wanted()
+
+    async def _until_wanted(self) -> None:
+        """While all followers rest or hang, read only often enough to be ahead of what the history forgets."""
+        if not (self._news or self._listeners):
+            self._wanted.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_BUSY_PAUSE_S):
+                    await self._wanted.wait()
 
     def _all_wait(self) -> bool:
         """Whether there is no time for any of the followers now."""

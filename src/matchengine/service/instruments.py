@@ -15,7 +15,8 @@ from matchengine.exchange.layout import (
     MAX_SYMBOL_BYTES,
     VERSION,
 )
-from matchengine.exchange.types import MAX_INT64, Listing, Reason
+from matchengine.exchange.types import MAX_INT64, Listing
+from matchengine.typed_records import reason_name
 
 _MAX_DIGITS: Final = 40
 
@@ -53,11 +54,6 @@ def instrument_answer(sequence: int, payload: bytes) -> tuple[int, str]:
         raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
     number, reason = INSTRUMENT_ANSWER.unpack_from(payload, ANSWER_HEADER.size)
     return number, reason_name(reason)
-
-
-def reason_name(reason: int) -> str:
-    """Name of a reason, ``""`` for none."""
-    return Reason(reason).name if reason else ""
 
 
 def _symbol_bytes(symbol: str) -> bytes:

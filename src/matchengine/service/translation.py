@@ -7,7 +7,7 @@ A string that cannot be translated does not fail the call.  Its reason goes into
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.answers import Answer, head
 from matchengine.edge.request_errors import InvalidArgumentError
@@ -26,11 +26,11 @@ from matchengine.exchange.layout import (
     TERMS,
     VERSION,
 )
-from matchengine.exchange.types import FLOATING, CommandType, ExecType, OrderFlag, Reason, TimeInForce, Trail
+from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, Reason, TimeInForce, Trail
 from matchengine.service.batches import check_size
 from matchengine.service.gateway_sessions import ordered_changes
-from matchengine.service.instruments import reason_name
 from matchengine.service.node_exchange import engine_of, level_of
+from matchengine.typed_records import Names, fill_in_report
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
@@ -83,21 +83,21 @@ class Translator:
 
     def add_reports(self, response: pb.SubmitResponse, reports: bytes) -> None:
         """Add packed reports, whole ones, to an answer."""
-        engine = engine_of(self._node)
+        names = _names_in(engine_of(self._node))
         # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
         add = response.reports.add
         for fields in REPORT.iter_unpack(reports):
-            _fill_in(add(), fields, engine)
+            fill_in_report(add(), fields, names)
 
     def add_own_reports(
         self, response: pb.ReportsResponse, reports: bytes, span: Span, positions: AccountPositions
     ) -> None:
         """Add the next packed reports of an account's feed, which are from ``span``; ``positions`` go behind them."""
         engine = engine_of(self._node)
-        add, index, time = response.reports.add, span.index, span.time
+        add, index, time, names = response.reports.add, span.index, span.time, _names_in(engine)
         for fields in REPORT.iter_unpack(reports):
             report = add(index=index, exchange_time=time)
-            _fill_in(report, fields, engine)
+            fill_in_report(report, fields, names)
             _fill_in_position(report, fields, engine, positions)
 
     def add_positions(self, response: pb.ReportsResponse, positions: AccountPositions) -> None:
@@ -112,7 +112,7 @@ class Translator:
     def report(self, report: bytes, positions: AccountPositions | None = None) -> pb.Report:
         """One packed report, translated; ``positions`` are those before it, and go behind it."""
         translated, fields, engine = pb.Report(), REPORT.unpack(report), engine_of(self._node)
-        _fill_in(translated, fields, engine)
+        fill_in_report(translated, fields, _names_in(engine))
         if positions is not None:
             _fill_in_position(translated, fields, engine, positions)
         return translated
@@ -339,39 +339,9 @@ def _small(value: int, limit: int) -> int:
 
 # --- reports -------------------------------------------------------------------------------
 
-#: As a number, which is quicker to compare.
-_ALL_CANCELED: Final = int(ExecType.ALL_CANCELED)
 
-
-def _fill_in(report: pb.Report, fields: tuple[Any, ...], engine: MatchingEngine) -> None:
-    """See :data:`matchengine.exchange.layout.REPORT` for the fields, which are numbers."""
-    (
-        exec_type, ord_status, side, reason, command, number, account, order_id, cl_ord_id, orig, trade_id,
-        price, last_px, last_qty, leaves_qty, cum_qty,
-    ) = fields  # fmt: skip
-    report.exec_type = chr(exec_type)
-    report.ord_status = chr(ord_status)
-    report.side = side
-    report.command = command
-    report.account = account
-    report.order_id = order_id
-    report.cl_ord_id = cl_ord_id
-    # Writing a 0 takes as long as any other number, and a large answer has millions of them.
-    if orig:
-        report.orig_cl_ord_id = orig
-    if trade_id:
-        report.trade_id = trade_id
-    if reason:
-        report.reason = reason_name(reason)
-    if cl_ord_id >= FIRST_TEXT or orig >= FIRST_TEXT:
-        report.text_id = engine.client_ids.text(account, cl_ord_id)
-        report.orig_text_id = engine.client_ids.text(account, orig)
-    instrument = engine.instrument(number)
-    if exec_type == _ALL_CANCELED:
-        report.canceled_orders = cum_qty
-        report.symbol = "" if instrument is None else instrument.symbol
-    elif instrument is not None:
-        _fill_in_amounts(report, instrument, price, last_px, last_qty, leaves_qty, cum_qty)
+def _names_in(engine: MatchingEngine) -> Names:
+    return Names(engine.instrument, engine.client_ids.text)
 
 
 def _fill_in_position(
@@ -381,17 +351,3 @@ def _fill_in_position(
     position = positions.take(fields)
     if position is not None and (instrument := engine.instrument(fields[5])) is not None:
         report.position = format_quantity(instrument, position)
-
-
-def _fill_in_amounts(
-    report: pb.Report, instrument: Instrument, price: int, last_px: int, last_qty: int, leaves_qty: int, cum_qty: int
-) -> None:
-    """Add symbol, prices and quantities.  A price or a last quantity of 0 means that there is none."""
-    report.symbol = instrument.symbol
-    report.leaves_qty = format_quantity(instrument, leaves_qty)
-    report.cum_qty = format_quantity(instrument, cum_qty)
-    if price:
-        report.price = format_price(instrument, price)
-    if last_qty:
-        report.last_px = format_price(instrument, last_px)
-        report.last_qty = format_quantity(instrument, last_qty)

@@ -18,7 +18,7 @@ from matchengine.exchange.decimals import (
 )
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_RULES, REPORT, VERSION
 from matchengine.exchange.types import CommandType, ExecType, Reason
-from matchengine.service.instruments import reason_name
+from matchengine.typed_records import reason_name
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument

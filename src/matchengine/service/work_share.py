@@ -14,7 +14,12 @@ SHARE: Final = 0.06
 #: The same for the reports of accounts that have one follower and few news at a time.  They cannot be more than the
 #: orders of these accounts cause, and those who trade have to hear of their fills before they go on.
 TRADERS_SHARE: Final = 0.5
+#: The same for packed trades.  They have a share of their own, so that they do not wait behind books and reports.
+TRADES_SHARE: Final = 0.15
 LEAST_SHARE: Final = 0.005
+#: What it takes to send a message, and each of its bytes.
+_SEND_S: Final = 0.0001
+_BYTE_S: Final = 1e-9
 #: So many seconds of work need not wait.
 AT_ONCE_S: Final = 0.02
 #: A node is busy if its event loop runs for more than this part of the time, or if processors are scarce: if the loop
@@ -55,6 +60,10 @@ class WorkShare:
             yield
         finally:
             self._spent_s = max(self._spent_s, earned_s - AT_ONCE_S) + time.thread_time() - began
+
+    def count_packed(self, size_bytes: int) -> None:
+        """Count the sending of packed records.  It costs more than finding them, and gRPC's threads do much of it."""
+        self._spent_s += _SEND_S + size_bytes * _BYTE_S
 
     async def wait(self) -> None:
         """Wait until there is time for more."""

@@ -978,12 +978,14 @@ class BookByOrderResponse(_message.Message):
     def __init__(self, previous: _Optional[int] = ..., sequence: _Optional[int] = ..., whole: _Optional[bool] = ..., more: _Optional[bool] = ..., bids: _Optional[_Iterable[_Union[BookOrder, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[BookOrder, _Mapping]]] = ..., updates: _Optional[_Iterable[_Union[BookUpdate, _Mapping]]] = ..., checksum: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class TradesRequest(_message.Message):
-    __slots__ = ("symbol", "after")
+    __slots__ = ("symbol", "after", "packed")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     after: int
-    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
+    packed: bool
+    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ...) -> None: ...
 
 class Trade(_message.Message):
     __slots__ = ("trade_id", "price", "quantity", "taker_side", "index", "exchange_time")
@@ -1002,36 +1004,79 @@ class Trade(_message.Message):
     def __init__(self, trade_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., taker_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class TradesResponse(_message.Message):
-    __slots__ = ("sequence", "gap", "more", "trades")
+    __slots__ = ("sequence", "gap", "more", "trades", "packed", "instrument")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     TRADES_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
+    INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     gap: bool
     more: bool
     trades: _containers.RepeatedCompositeFieldContainer[Trade]
-    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., more: _Optional[bool] = ..., trades: _Optional[_Iterable[_Union[Trade, _Mapping]]] = ...) -> None: ...
+    packed: bytes
+    instrument: Instrument
+    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., more: _Optional[bool] = ..., trades: _Optional[_Iterable[_Union[Trade, _Mapping]]] = ..., packed: _Optional[bytes] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ...) -> None: ...
 
 class ReportsRequest(_message.Message):
-    __slots__ = ("account", "after")
+    __slots__ = ("account", "after", "packed")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     account: int
     after: int
-    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
+    packed: bool
+    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ...) -> None: ...
+
+class PackedReports(_message.Message):
+    __slots__ = ("parts", "instruments", "texts", "positions")
+    class Part(_message.Message):
+        __slots__ = ("index", "exchange_time", "records")
+        INDEX_FIELD_NUMBER: _ClassVar[int]
+        EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+        RECORDS_FIELD_NUMBER: _ClassVar[int]
+        index: int
+        exchange_time: int
+        records: bytes
+        def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., records: _Optional[bytes] = ...) -> None: ...
+    class TextsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    class PositionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    PARTS_FIELD_NUMBER: _ClassVar[int]
+    INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
+    TEXTS_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    parts: _containers.RepeatedCompositeFieldContainer[PackedReports.Part]
+    instruments: _containers.RepeatedCompositeFieldContainer[Instrument]
+    texts: _containers.ScalarMap[int, str]
+    positions: _containers.ScalarMap[int, str]
+    def __init__(self, parts: _Optional[_Iterable[_Union[PackedReports.Part, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., texts: _Optional[_Mapping[int, str]] = ..., positions: _Optional[_Mapping[int, str]] = ...) -> None: ...
 
 class ReportsResponse(_message.Message):
-    __slots__ = ("sequence", "gap", "reports", "positions")
+    __slots__ = ("sequence", "gap", "reports", "positions", "packed")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     gap: bool
     reports: _containers.RepeatedCompositeFieldContainer[Report]
     positions: _containers.RepeatedCompositeFieldContainer[Position]
-    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ...) -> None: ...
+    packed: PackedReports
+    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ...) -> None: ...
 
 class ManyReportsRequest(_message.Message):
     __slots__ = ("number", "begin")

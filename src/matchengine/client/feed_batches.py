@@ -1,0 +1,89 @@
+"""Responses of the feeds of trades and reports, which are translated only when they are read.
+
+Nodes send packed records, and older ones typed messages.  Both look the same here.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from functools import cached_property
+
+from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.layout import REPORT, TRADE
+from matchengine.typed_records import Names, TradeRow, fill_in_report, trade_rows
+from matchengine.v1 import exchange_pb2 as pb
+
+
+class TradeBatch:
+    """A ``TradesResponse`` with ``count`` trades; those up to the id ``known`` are left out."""
+
+    def __init__(self, response: pb.TradesResponse, known: int = 0) -> None:
+        self.sequence = response.sequence
+        self.gap = response.gap
+        self.more = response.more
+        self._response = response
+        packed = response.packed
+        ids = memoryview(packed).cast("Q")[:: TRADE.size // 8] if packed else [t.trade_id for t in response.trades]
+        self._first = bisect_right(ids, known)
+        self.count = len(ids) - self._first
+        #: The id of the last trade that is known with this batch.
+        self.last_id = ids[-1] if self.count else known
+
+    @cached_property
+    def trades(self) -> list[TradeRow]:
+        """The trades, the oldest first."""
+        response = self._response
+        if response.HasField("instrument"):
+            return trade_rows(response.packed[self._first * TRADE.size :], _instrument(response.instrument))
+        return [
+            TradeRow(trade.trade_id, trade.price, trade.quantity, trade.taker_side, trade.index, trade.exchange_time)
+            for trade in response.trades[self._first :]
+        ]
+
+
+class ReportBatch:
+    """A ``ReportsResponse``."""
+
+    def __init__(self, response: pb.ReportsResponse) -> None:
+        self.sequence = response.sequence
+        self.gap = response.gap
+        self.positions: Sequence[pb.Position] = response.positions
+        self._response = response
+
+    @property
+    def count(self) -> int:
+        """The number of reports; it does not translate them."""
+        response = self._response
+        return len(response.reports) + sum(len(part.records) for part in response.packed.parts) // REPORT.size
+
+    @property
+    def reports(self) -> Sequence[pb.Report]:
+        """The reports, the oldest first."""
+        return self.typed().reports
+
+    def typed(self) -> pb.ReportsResponse:
+        """The response as a node sends it to a client that does not ask for packed records."""
+        response = self._response
+        if response.HasField("packed"):
+            _add_reports(response, response.packed)
+            response.ClearField("packed")
+        return response
+
+
+def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None:
+    instruments, texts = {each.instrument: _instrument(each) for each in packed.instruments}, dict(packed.texts)
+    names, add = Names(instruments.get, lambda _account, number: texts[number]), response.reports.add
+    for part in packed.parts:
+        index, time = part.index, part.exchange_time
+        for fields in REPORT.iter_unpack(part.records):
+            fill_in_report(add(index=index, exchange_time=time), fields, names)
+    for place, position in packed.positions.items():
+        response.reports[place].position = position
+
+
+def _instrument(told: pb.Instrument) -> Instrument:
+    """The sizes have all decimals of the instrument."""
+    sizes = (told.tick_size, told.lot_size)
+    decimals = (len(size.partition(".")[2]) for size in sizes)
+    return Instrument(told.instrument, told.symbol, *decimals, *(int(size.replace(".", "")) for size in sizes))
