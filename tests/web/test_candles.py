@@ -5,7 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from matchengine.web.candles import INTERVALS, Candles, interval_start, next_start, trade_candle
+from matchengine.typed_records import TradeRow
+from matchengine.v1.exchange_pb2 import SIDE_BUY, SIDE_SELL
+from matchengine.web.candles import INTERVALS, Candles, candle_of, interval_start, next_start
 
 
 def ms(*date):
@@ -16,7 +18,9 @@ def candles_of(*trades):
     """Trades are (time, price, quantity)."""
     candles = Candles()
     for number, (time_ms, price, quantity) in enumerate(trades, 1):
-        candles.add(time_ms, trade_candle(number, price, quantity, buyer_took=number % 2 == 1))
+        candles.add(
+            time_ms, candle_of([TradeRow(number, price, quantity, SIDE_BUY if number % 2 else SIDE_SELL, 0, 0)])
+        )
     return candles
 
 
@@ -85,3 +89,14 @@ def test_longer_candles_have_the_trades_of_their_interval(interval):
             prices = [price for price, _ in inside]
             assert (candle.open, candle.close) == (prices[0], prices[-1])
             assert (candle.high, candle.low) == (max(prices, key=int), min(prices, key=int))
+
+
+def test_a_candle_of_several_trades_is_exact():
+    large = "922337203685477580.7"
+    trades = [("10.0", "1.5", SIDE_BUY), ("9.5", "2.0", SIDE_SELL), (large, large, SIDE_BUY), ("11.0", "1.0", 0)]
+    candle = candle_of([TradeRow(number, *trade, 0, 0) for number, trade in enumerate(trades, 5)])
+    assert (candle.open, candle.high, candle.low, candle.close) == ("10.0", large, "9.5", "11.0")
+    assert (candle.first_id, candle.last_id, candle.trades) == (5, 8, 4)
+    assert (str(candle.volume), str(candle.taker_volume)) == ("922337203685477585.2", "922337203685477582.2")
+    hundredths = [int(str(quote).replace(".", "")) - (2**63 - 1) ** 2 for quote in (candle.quote, candle.taker_quote)]
+    assert hundredths == [4500, 1500]

@@ -35,7 +35,7 @@ class Socket:
     async def accept(self):
         pass
 
-    def write(self, frames):
+    def write(self, frames, _shared):
         self.sent.append(frames)
         if len(self.sent) > self.room:
             self.unsent_bytes += sum(map(len, frames))

@@ -72,12 +72,12 @@ def test_a_complete_candle_has_the_trades_that_come_late(monkeypatch):
     async def use():
         feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
         events = followed(feed, "kline_1m")
-        feed._add(trade(1))
+        feed._add([trade(1)])
         feed.advance(1)
         clock[0] = START_MS + 60_001
         ticking = asyncio.create_task(feed._tick())
         await turns()
-        feed._add(trade(2, START_MS + 59_999, "130"))
+        feed._add([trade(2, START_MS + 59_999, "130")])
         feed.advance(2)
         await turns()
         ticking.cancel()
@@ -95,7 +95,7 @@ def test_a_day_and_an_average_end_with_the_last_trade(monkeypatch):
     async def use():
         feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
         assert (await feed.day())["lastQty"] == "0"
-        feed._add(trade(1, price="90"))
+        feed._add([trade(1, price="90")])
         assert (await feed.day())["lastQty"] == "5"
         assert average(feed.candles.latest("1m", START_MS + 600_000, 5)) == "90", "the last price, not 0"
         assert average(feed.candles.latest("1m", START_MS, 5)) == "90.00000000"
@@ -109,7 +109,7 @@ def test_each_candle_is_told_as_complete(monkeypatch):
     async def use():
         feed = TradeFeed(None, MARKET)
         events = followed(feed, "kline_1s")
-        feed._add(trade(1))
+        feed._add([trade(1)])
         # Ticks come a little later than every second.
         for number in range(1, 1000):
             feed._tell_candles(START_MS + number * 1002)

@@ -22,6 +22,7 @@ def test_the_system_ends_connections_that_take_nothing():
         accepted, _ = listening.accept()
         with accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 30_000
+            assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT) == 512 * 1024
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])

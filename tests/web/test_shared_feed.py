@@ -125,6 +125,23 @@ def test_the_feed_that_was_not_used_for_longest_makes_room():
     asyncio.run(use())
 
 
+def test_a_feed_that_is_not_kept_ends_without_subscribers(monkeypatch):
+    monkeypatch.setattr(feeds, "_IDLE_S", 0)
+
+    async def use():
+        kept, books = SharedFeeds(Counted, most=3), SharedFeeds(Counted, most=3, are_kept=False)
+        trades, unused, used = kept.get("a"), books.get("a"), books.get("b")
+        used.subscribe("x", print)
+        await asyncio.wait(unused._tasks, timeout=10)
+        assert (kept.get("a"), books.get("b")) == (trades, used)
+        assert books.get("a") is not unused
+        used.unsubscribe("x", print)
+        assert not (await asyncio.wait(used._tasks, timeout=10))[1]
+        await asyncio.gather(kept.close(), books.close())
+
+    asyncio.run(use())
+
+
 def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
     monkeypatch.setattr(feeds, "_STALLED_S", 0)
 

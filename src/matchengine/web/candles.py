@@ -8,14 +8,18 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from decimal import Decimal
+from decimal import Decimal, localcontext
+from itertools import compress
+from operator import mul
 from typing import Final
 
 import msgspec
 
-from matchengine.web.numbers import ZERO, amount, total
+from matchengine.typed_records import TradeRow
+from matchengine.v1.exchange_pb2 import SIDE_BUY
+from matchengine.web.numbers import EXACT, ZERO, decimal, plain, total
 
 SECOND_MS: Final = 1000
 _MINUTE_MS: Final = 60 * SECOND_MS
@@ -88,11 +92,18 @@ class Candle(msgspec.Struct):
         self.trades += later.trades
 
 
-def trade_candle(trade_id: int, price: str, quantity: str, *, buyer_took: bool) -> Candle:
-    """A candle of one trade, to be added to others."""
-    volume, quote = Decimal(quantity), amount(price, quantity)
-    taken = (volume, quote) if buyer_took else (ZERO, ZERO)
-    return Candle(0, price, price, price, price, volume, quote, *taken, trade_id, trade_id, 1)
+def candle_of(trades: Sequence[TradeRow]) -> Candle:
+    """A candle of at least one trade, to be added to others."""
+    prices = [decimal(trade.price) for trade in trades]
+    volumes = [decimal(trade.quantity) for trade in trades]
+    buyer_took = [trade.taker_side == SIDE_BUY for trade in trades]
+    with localcontext(EXACT):
+        quotes = list(map(mul, prices, volumes))
+        sums = (volumes, quotes, compress(volumes, buyer_took), compress(quotes, buyer_took))
+        volume, quote, taker_volume, taker_quote = (sum(values, ZERO) for values in sums)
+    first, last = trades[0], trades[-1]
+    ends = (first.price, plain(max(prices)), plain(min(prices)), last.price)
+    return Candle(0, *ends, volume, quote, taker_volume, taker_quote, first.trade_id, last.trade_id, len(trades))
 
 
 class Candles:

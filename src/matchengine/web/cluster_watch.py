@@ -38,6 +38,7 @@ class ClusterWatch:
         self._hashed = ClusterStatus()
         self._leaders: deque[dict[str, Any]] = deque(maxlen=_MOST_LEADERS)
         self._totals: dict[str, Any] | None = None
+        self._told: dict[str, Any] = {}
 
     async def close(self) -> None:
         """End the connections."""
@@ -50,7 +51,8 @@ class ClusterWatch:
             if now_s - self._asked_s > _FRESH_S:
                 await self._ask(with_hashes=now_s - self._hashed_s > _HASHES_S)
                 self._asked_s = time.monotonic()
-        return self._answer()
+                self._told = self._answer()
+        return self._told
 
     async def _ask(self, *, with_hashes: bool) -> None:
         patience_s = _PATIENCE_S if with_hashes else 0.0

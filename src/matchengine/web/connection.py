@@ -13,6 +13,7 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 from matchengine.web.api_errors import ApiError
 from matchengine.web.frames import text_frame
 from matchengine.web.limits import client_at
+from matchengine.web.shared_writes import SharedWrites
 from matchengine.web.socket_protocol import OUTLET, SocketProtocol
 
 #: What waits for one client: as much as the answers have for which it can ask at once.
@@ -46,8 +47,9 @@ class Backlog:
     def _flush(self) -> None:
         due, self._due = self._due, set()
         self._next_round_s = asyncio.get_running_loop().time() + min(len(due) * _PAUSE_S, _LONGEST_PAUSE_S)
-        for client in due:
-            client.flush()
+        with contextlib.closing(SharedWrites()) as shared:
+            for client in due:
+                client.flush(shared)
 
     def note(self, client: WebConnection, waiting_bytes: int) -> None:
         """So much waits for ``client`` now."""
@@ -105,12 +107,12 @@ class WebConnection(ABC):
         """Send an answer at once, behind the events that wait."""
         self.push(text_frame(msgspec.json.encode(answer)), is_urgent=True)
 
-    def flush(self) -> None:
-        """Write all that waits, unless the client is behind."""
+    def flush(self, shared: SharedWrites | None = None) -> None:
+        """Write all that waits, unless the client is behind; ``shared`` has the other writes of a round."""
         if self._has_ended:
             return
         if self._waiting and not self._outlet.unsent_bytes:
-            self._outlet.write(self._waiting)
+            self._outlet.write(self._waiting, shared)
             self._waiting, self._waiting_bytes = [], 0
         self._backlog.note(self, self._waiting_bytes + self._outlet.unsent_bytes)
 

@@ -13,14 +13,19 @@ _TEXT: Final = 0x81
 _LONG: Final = 126
 _VERY_LONG: Final = 127
 
+_encode: Final = msgspec.json.Encoder().encode
+
 
 def text_frame(text: bytes) -> bytes:
     """The frame of a message in UTF-8."""
-    size = len(text)
+    return _head(len(text)) + text
+
+
+def _head(size: int) -> bytes:
     if size < _LONG:
-        return b"%c%c%b" % (_TEXT, size, text)
+        return b"%c%c" % (_TEXT, size)
     mark, width = (_LONG, 2) if size < 2**16 else (_VERY_LONG, 8)
-    return b"%c%c%b%b" % (_TEXT, mark, size.to_bytes(width), text)
+    return b"%c%c%b" % (_TEXT, mark, size.to_bytes(width))
 
 
 class StreamEvents:
@@ -31,13 +36,15 @@ class StreamEvents:
 
     def __init__(self, events: Iterable[object], gap: str = "") -> None:
         self.gap = gap
-        self.texts = [msgspec.json.encode(event) for event in events]
+        self.texts = list(map(_encode, events))
         self._frames: dict[bytes, bytes] = {}
 
     def frames(self, opening: bytes = b"") -> bytes:
         """A frame for each event.  ``opening`` begins an object whose last value is the event."""
         frames = self._frames.get(opening)
         if frames is None:
-            texts = (b"%b%b}" % (opening, text) for text in self.texts) if opening else self.texts
-            frames = self._frames[opening] = b"".join(map(text_frame, texts))
+            closing = b"}" if opening else b""
+            # Thousands of trades have only a few sizes.
+            heads = {size: _head(len(opening) + size + len(closing)) + opening for size in set(map(len, self.texts))}
+            frames = self._frames[opening] = closing.join([*(heads[len(text)] + text for text in self.texts), b""])
         return frames

@@ -50,7 +50,7 @@ class WebGateway:
         self.orders = OrderSession(settings.addresses, settings.tls)
         self.cluster = ClusterWatch(settings.addresses, settings.tls)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
-        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
+        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS, are_kept=False)
         self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
         self.backlog = Backlog()
         self.limiter = RequestLimiter(settings.limits)

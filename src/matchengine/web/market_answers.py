@@ -6,6 +6,9 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any
 
+import msgspec
+
+from matchengine.typed_records import TradeRow
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.candles import Candle, next_start
 from matchengine.web.numbers import ZERO, amount, milliseconds, plain, ratio, total
@@ -47,12 +50,12 @@ def best_prices_event(sequence: int, row: dict[str, Any]) -> dict[str, Any]:
     return {"u": sequence, **{names[name]: value for name, value in row.items()}}
 
 
-def buyer_made(trade: pb.Trade) -> bool:
+def buyer_made(trade: TradeRow) -> bool:
     """Whether the buyer's order was in the book; in an auction, both were."""
     return trade.taker_side != pb.SIDE_BUY
 
 
-def trade_row(trade: pb.Trade) -> dict[str, Any]:
+def trade_row(trade: TradeRow) -> dict[str, Any]:
     """A row of ``trades``."""
     return {
         "id": trade.trade_id,
@@ -65,7 +68,7 @@ def trade_row(trade: pb.Trade) -> dict[str, Any]:
     }
 
 
-def aggregate_row(trade: pb.Trade) -> dict[str, Any]:
+def aggregate_row(trade: TradeRow) -> dict[str, Any]:
     """A row of ``aggTrades``; each has one trade."""
     return {
         "a": trade.trade_id,
@@ -79,22 +82,41 @@ def aggregate_row(trade: pb.Trade) -> dict[str, Any]:
     }
 
 
-def trade_event(symbol: str, trade: pb.Trade, now_ms: int) -> dict[str, Any]:
+class TradeEvent(
+    msgspec.Struct,
+    tag_field="e",
+    tag="trade",
+    rename={
+        "now_ms": "E",
+        "symbol": "s",
+        "trade_id": "t",
+        "price": "p",
+        "quantity": "q",
+        "time_ms": "T",
+        "buyer_made": "m",
+        "is_best": "M",
+    },
+    gc=False,
+):
+    """A trade in a stream.  There are tens of thousands in a second, and a dictionary takes twice as long."""
+
+    now_ms: int
+    symbol: str
+    trade_id: int
+    price: str
+    quantity: str
+    time_ms: int
+    buyer_made: bool
+    is_best: bool = True
+
+
+def trade_event(symbol: str, trade: TradeRow, now_ms: int) -> TradeEvent:
     """A trade in a stream."""
-    return {
-        "e": "trade",
-        "E": now_ms,
-        "s": symbol,
-        "t": trade.trade_id,
-        "p": trade.price,
-        "q": trade.quantity,
-        "T": milliseconds(trade.exchange_time),
-        "m": buyer_made(trade),
-        "M": True,
-    }
+    time_ms = milliseconds(trade.exchange_time)
+    return TradeEvent(now_ms, symbol, trade.trade_id, trade.price, trade.quantity, time_ms, buyer_made(trade))
 
 
-def aggregate_event(symbol: str, trade: pb.Trade, now_ms: int) -> dict[str, Any]:
+def aggregate_event(symbol: str, trade: TradeRow, now_ms: int) -> dict[str, Any]:
     """A trade in the stream of aggregates."""
     return {"e": "aggTrade", "E": now_ms, "s": symbol, **aggregate_row(trade)}
 
@@ -143,7 +165,7 @@ def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dic
 
 
 def day_row(
-    day: Candle | None, last: pb.Trade | None, best: dict[str, Any], since_ms: int, now_ms: int
+    day: Candle | None, last: TradeRow | None, best: dict[str, Any], since_ms: int, now_ms: int
 ) -> dict[str, Any]:
     """A row of ``ticker/24hr`` with the ``last`` trade; without one in this time, its prices are 0."""
     last_quantity = last.quantity if day and last else "0"

@@ -12,12 +12,12 @@ from typing import Any, Final
 
 from matchengine.client.exchange import ExchangeReader
 from matchengine.client.live_books import LiveBook
+from matchengine.typed_records import TradeRow
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web import market_answers as answers
-from matchengine.web.candles import DAY_MS, SECOND_MS, Candle, Candles, next_start, trade_candle
+from matchengine.web.candles import DAY_MS, SECOND_MS, Candles, candle_of, next_start
 from matchengine.web.frames import StreamEvents
 from matchengine.web.markets import Market
-from matchengine.web.numbers import milliseconds
 from matchengine.web.shared_feed import SharedFeed, Subscriber
 
 #: Trades that are kept for lists of them.
@@ -25,6 +25,7 @@ MOST_TRADES: Final = 10_000
 #: Streams of books have at most one event in this time; what changes meanwhile comes with the next one.
 _PAUSE_S: Final = 0.1
 _TICK_S: Final = 1.0
+_SECOND_NS: Final = 1_000_000_000
 #: Candles of an interval that are told at once, after a time without any.
 _MOST_CANDLES: Final = 100
 #: Begins the names of streams of candles.
@@ -38,10 +39,6 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def _candle_of(trade: pb.Trade) -> Candle:
-    return trade_candle(trade.trade_id, trade.price, trade.quantity, buyer_took=not answers.buyer_made(trade))
-
-
 class TradeFeed(SharedFeed):
     """The latest trades of a market, and its candles.
 
@@ -51,7 +48,7 @@ class TradeFeed(SharedFeed):
     def __init__(self, reader: ExchangeReader, market: Market) -> None:
         super().__init__()
         self.market = market
-        self.trades: deque[pb.Trade] = deque(maxlen=MOST_TRADES)
+        self.trades: deque[TradeRow] = deque(maxlen=MOST_TRADES)
         self.candles = Candles()
         self._reader = reader
         self._told_ms = now_ms()
@@ -75,17 +72,14 @@ class TradeFeed(SharedFeed):
                     self.tell_gap(batch.sequence)
                 # Trades come again if all nodes were lost before the rest of their batch.
                 last_id = self.trades[-1].trade_id if self.trades else 0
-                self._add(*(trade for trade in batch.trades if trade.trade_id > last_id))
+                self._add([trade for trade in batch.trades if trade.trade_id > last_id])
                 if not batch.more:
                     self.advance(batch.sequence)
 
-    def _add(self, *trades: pb.Trade) -> None:
+    def _add(self, trades: list[TradeRow]) -> None:
         self.trades.extend(trades)
-        for second, together in groupby(trades, lambda trade: milliseconds(trade.exchange_time) // SECOND_MS):
-            candle, *later = map(_candle_of, together)
-            for each in later:
-                candle.add(each)
-            self.candles.add(second * SECOND_MS, candle)
+        for second, together in groupby(trades, lambda trade: trade.exchange_time // _SECOND_NS):
+            self.candles.add(second * SECOND_MS, candle_of(list(together)))
         symbol, now = self.market.symbol, now_ms()
         self.publish_all("trade", (answers.trade_event(symbol, trade, now) for trade in trades))
         self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from matchengine.v1 import exchange_pb2 as pb
+from matchengine.typed_records import TradeRow
 from matchengine.web import market_answers as answers
 from matchengine.web import markets
 from matchengine.web.api_errors import ApiError, missing
@@ -77,9 +77,9 @@ async def _traded(gateway: WebGateway, symbol: str) -> TradeFeed:
     return feed
 
 
-async def _some_trades(gateway: WebGateway, parameters: Parameters) -> list[pb.Trade]:
+async def _some_trades(gateway: WebGateway, parameters: Parameters) -> list[TradeRow]:
     """The trades from an id or a time on, or the latest ones."""
-    found: Iterable[pb.Trade] = (await _traded(gateway, parameters.text("symbol"))).trades
+    found: Iterable[TradeRow] = (await _traded(gateway, parameters.text("symbol"))).trades
     limit = parameters.limit(500, _MOST_ROWS)
     first, since = parameters.number("fromId", 0), parameters.number("startTime", 0)
     until = parameters.number("endTime", 2**62)

@@ -3,24 +3,31 @@
 from __future__ import annotations
 
 from decimal import Context, Decimal
-from functools import reduce
+from functools import lru_cache, reduce
 from typing import Final
 
 #: Enough digits for the product of any price and any quantity, and for sums of them.
-_EXACT: Final = Context(prec=60)
+EXACT: Final = Context(prec=60)
 _NS_IN_MS: Final = 1_000_000
 
 ZERO: Final = Decimal(0)
 
 
+# Prices and quantities come again and again.
+@lru_cache(maxsize=8192)
+def decimal(text: str) -> Decimal:
+    """A number that the exchange has written."""
+    return Decimal(text)
+
+
 def amount(price: str, quantity: str, before: Decimal = ZERO) -> Decimal:
     """``before`` plus price times quantity, exactly."""
-    return _EXACT.add(before, _EXACT.multiply(Decimal(price), Decimal(quantity)))
+    return EXACT.add(before, EXACT.multiply(Decimal(price), Decimal(quantity)))
 
 
 def total(*values: Decimal) -> Decimal:
     """The exact sum of some numbers."""
-    return reduce(_EXACT.add, values)
+    return reduce(EXACT.add, values)
 
 
 def plain(value: Decimal) -> str:

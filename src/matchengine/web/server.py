@@ -30,6 +30,8 @@ _MAX_MESSAGE_BYTES: Final = 64 * 1024
 _PATIENCE_S: Final = 5
 #: The system ends connections that take nothing for this time; until then, they keep what was sent in memory.
 _MOST_UNREAD_MS: Final = 30_000
+#: The system takes no more for a client whose own buffer is full.  By itself it takes 4 MiB for one that hangs.
+_MOST_UNSENT_BYTES: Final = 512 * 1024
 
 
 class _Server(uvicorn.Server):
@@ -49,8 +51,9 @@ def listen(address: str) -> socket.socket:
         listening = socket.create_server((host.strip("[]"), int(port)), family=family)
     except OSError as error:
         raise RefusedError(bind_failure("--listen", address)) from error
-    if hasattr(socket, "TCP_USER_TIMEOUT"):  # of Linux; accepted connections inherit it
+    if hasattr(socket, "TCP_USER_TIMEOUT"):  # of Linux; accepted connections inherit both
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _MOST_UNREAD_MS)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _MOST_UNSENT_BYTES)
     return listening
 
 

@@ -22,7 +22,7 @@ _PATIENCE_S: Final = 10.0
 _STALLED_S: Final = 1.0
 #: Between two attempts to follow a cluster that does not answer.
 _PAUSE_S: Final = 1.0
-#: A feed that was not used for this time is given up when there is no room for another one.
+#: A feed that was not used for this time is given up if it is not kept, or if its room is needed.
 _IDLE_S: Final = 60.0
 
 #: Takes events at once; it must not block.
@@ -171,9 +171,13 @@ class SharedFeed(ABC):
 
 
 class SharedFeeds(Generic[K, F]):
-    """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted."""
+    """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted.
 
-    def __init__(self, make: Callable[[K], F], most: int) -> None:
+    Feeds that collect a past (``are_kept``) go on without use until their room is needed.  Others end then.
+    """
+
+    def __init__(self, make: Callable[[K], F], most: int, *, are_kept: bool = True) -> None:
+        self._are_kept = are_kept
         self._make = make
         self._most = most
         self._feeds: dict[K, F] = {}
@@ -189,8 +193,19 @@ class SharedFeeds(Generic[K, F]):
                 self._make_room(now_s)
             feed = self._feeds[key] = self._make(key)
             feed.start()
+            if not self._are_kept:
+                asyncio.get_running_loop().call_later(_IDLE_S, self._end_if_unused, key, feed)
         feed.used_s = now_s
         return feed
+
+    def _end_if_unused(self, key: K, feed: F) -> None:
+        if self._feeds.get(key) is not feed:
+            return
+        loop = asyncio.get_running_loop()
+        if feed.streams or key in self._lent or loop.time() - feed.used_s < _IDLE_S:
+            loop.call_later(_IDLE_S, self._end_if_unused, key, feed)
+        else:
+            self._end(key)
 
     @asynccontextmanager
     async def borrowed(self, key: K) -> AsyncIterator[F]:
@@ -216,6 +231,9 @@ class SharedFeeds(Generic[K, F]):
         used_s, key = min(idle, default=(now_s, None), key=lambda found: found[0])
         if key is None or now_s - used_s < _IDLE_S:
             raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
+        self._end(key)
+
+    def _end(self, key: K) -> None:
         stopping = asyncio.create_task(self._feeds.pop(key).stop())
         self._stopping.add(stopping)
         stopping.add_done_callback(self._stopping.discard)

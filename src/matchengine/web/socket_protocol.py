@@ -7,6 +7,8 @@ from typing import Any, Final
 
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
+from matchengine.web.shared_writes import SharedWrites
+
 #: The extension of ASGI under which an application finds the protocol of its WebSocket.
 OUTLET: Final = "matchengine.outlet"
 
@@ -22,11 +24,20 @@ class SocketProtocol(WebSocketsSansIOProtocol):
         self.scope["extensions"][OUTLET] = {"protocol": self}
         await super().run_asgi()
 
-    def write(self, frames: list[bytes]) -> None:
-        """Send frames with one call of the system, unless the connection is ending."""
-        if not (self.close_sent or self.transport.is_closing()):
+    def write(self, frames: list[bytes], shared: SharedWrites | None) -> None:
+        """Send frames with one call of the system, unless the connection is ending.
+
+        ``shared`` has the other writes of the round, if this is one of them.
+        """
+        transport = self.transport
+        if self.close_sent or transport.is_closing():
+            return
+        # The socket itself can be used only if nothing waits before the frames, and they need no encryption.
+        if shared is None or transport.get_write_buffer_size() or transport.get_extra_info("sslcontext"):
             # Not writelines: in some versions of Python 3.12 it never tells that a client is behind.
-            self.transport.write(b"".join(frames))
+            transport.write(b"".join(frames))
+        else:
+            transport.write(shared.send(frames, transport.get_extra_info("socket").fileno()))
 
     @property
     def unsent_bytes(self) -> int:

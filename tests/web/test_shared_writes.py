@@ -1,0 +1,79 @@
+"""Large writes that many clients get."""
+
+import asyncio
+import json
+import os
+import random
+import socket
+from contextlib import AsyncExitStack, closing
+
+import pytest
+from test_market_feeds import turns
+from test_market_streams import gateway_of
+from websockets.asyncio.client import connect
+
+from matchengine.cli.loop import run
+from matchengine.cluster.processes import free_addresses
+from matchengine.web import server
+from matchengine.web.shared_writes import SharedWrites
+
+pytestmark = pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="only Linux has it")
+
+
+def delivered(shared, frames):
+    """What a socket with little room has got, and what is left to send."""
+    near, far = socket.socketpair()
+    with near, far:
+        near.setblocking(False)
+        near.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 40_000)
+        rest = shared.send(frames, near.fileno())
+        near.close()
+        with far.makefile("rb") as received:
+            return received.read(), bytes(rest)
+
+
+def test_frames_that_another_socket_has_got_are_sent_from_a_file():
+    chance = random.Random(1)
+    small, large = [b"a", chance.randbytes(40_000)], [b"b", chance.randbytes(400_000)]
+    with closing(SharedWrites()) as shared:
+        for frames in (small, large):
+            assert delivered(shared, frames) == (b"", b"".join(frames))
+        assert delivered(shared, [*small]) == (b"".join(small), b"")
+        sent, rest = delivered(shared, large)
+        assert (bool(sent), bool(rest), sent + rest) == (True, True, b"".join(large))
+
+
+def test_without_a_file_all_is_left_to_send(monkeypatch):
+    def refuse(_name):
+        raise OSError("too many open files")
+
+    monkeypatch.setattr(os, "memfd_create", refuse)
+    frames = [bytes(40_000)]
+    with closing(SharedWrites()) as shared:
+        assert [delivered(shared, frames) for _ in range(2)] == [(b"", frames[0])] * 2
+
+
+@pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
+def test_clients_that_read_late_get_large_rounds_in_order(monkeypatch, runner):
+    sent, sendfile = [], os.sendfile
+    monkeypatch.setattr(os, "sendfile", lambda *what: sent.append(what) or sendfile(*what))
+
+    async def use():
+        gateway, (address,) = gateway_of("ACME"), free_addresses(1)
+        gateway.close = turns
+        monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
+        listening = server.listen(address)
+        listening.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 16_384)
+        async with server.serving(gateway.settings, listening), AsyncExitStack() as stack, asyncio.timeout(60):
+            clients = [await stack.enter_async_context(connect(f"ws://{address}/ws/acme@trade")) for _ in range(3)]
+            for client in clients:
+                await client.send('{"method": "LIST_SUBSCRIPTIONS"}')
+                await client.recv()
+            for first in range(0, 300, 30):
+                gateway.trades["ACME"].publish_all("trade", [[n, "x" * 2000] for n in range(first, first + 30)])
+                gateway.backlog._flush()
+            for client in clients:
+                assert [json.loads(await client.recv())[0] for _ in range(300)] == list(range(300))
+
+    runner(use())
+    assert sent
