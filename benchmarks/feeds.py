@@ -131,7 +131,8 @@ async def _follow_all(symbol: str, account: int, addresses: list[str]) -> None:
     async def follow_records(what: str, stream: Any, has_begun: asyncio.Event) -> None:
         async for news in stream:
             has_begun.set()
-            heard[what] += len(getattr(news, what))
+            # Trades are translated.  No Python program could read each report of this flow, so they are only counted.
+            heard[what] += len(news.trades) if what == "trades" else news.count
             heard[f"gaps in {what}"] += news.gap
 
     async def follow_book(what: str, book: Any, has_begun: asyncio.Event) -> None:

@@ -1,5 +1,6 @@
 """Pages and other WebSocket clients of a gateway, in one process.  They take all bytes, and do not parse them.
 
+Its arguments are the gateway, a symbol, and how many clients there are of each kind.
 For each line on standard input, the process prints what they have got so far, as JSON.
 """
 
@@ -14,8 +15,6 @@ from typing import cast
 
 from matchengine.cli.loop import run
 
-#: So many pages, and as many other clients.
-CLIENTS = 100
 #: What a page follows of a market, and what a program that wants everything does.
 PAGE = ("depth20@100ms", "trade", "ticker", "kline_1m")
 PROGRAM = ("depth", "trade", "bookTicker")
@@ -95,26 +94,26 @@ async def _follow_after_gaps(host: str, port: int, names: str, drain: Drain, wri
         writer = await _follow(host, port, names, drain)
 
 
-async def _watch_cluster(host: str, port: int) -> None:
+async def _watch_cluster(host: str, port: int, count: int) -> None:
     """Each page asks for the nodes once a second."""
     connect = asyncio.get_running_loop().create_connection
     pages: dict[int, asyncio.Transport] = {}
-    for number in itertools.cycle(range(CLIENTS)):
+    for number in itertools.cycle(range(count)):
         if number not in pages or pages[number].is_closing():
             pages[number], _ = await connect(asyncio.Protocol, host, port)
         pages[number].write(_request("/cluster"))
-        await asyncio.sleep(1 / CLIENTS)
+        await asyncio.sleep(1 / count)
 
 
-async def _main(address: str, symbol: str) -> None:
+async def _main(address: str, symbol: str, count: str) -> None:
     host, port = address.split(":")
     got = Counter[str]()
     clients = []
-    for number in range(2 * CLIENTS):
+    for number in range(2 * int(count)):
         names = "/".join(f"{symbol}@{stream}" for stream in (PAGE if number % 2 else PROGRAM))
         client = (host, int(port), names, Drain(got) if number else Witness(got))
         clients.append(asyncio.create_task(_follow_after_gaps(*client, await _follow(*client))))
-    watching = asyncio.create_task(_watch_cluster(host, int(port)))
+    watching = asyncio.create_task(_watch_cluster(host, int(port), int(count)))
     while await asyncio.to_thread(sys.stdin.readline):
         for failed in filter(asyncio.Task.done, clients):
             await failed

@@ -1,14 +1,16 @@
 """What browser pages and WebSocket clients at one web gateway cost the nodes, also if they or the gateway hang.
 
-Short pieces of a recorded flow go through two clusters in turn, of which one has the gateway.  Busy nodes let followers
-fall behind, so after each piece the clients get time for the rest of its trades.  That counts as processor time.
+Pieces of a recorded flow go through two clusters in turn, of which one has the gateway.  Trades are sent in rounds, so
+after each piece the clients get time for the rest of them.  That counts as processor time.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
+import os
 import signal
 import statistics
 import sys
@@ -22,7 +24,6 @@ import grpc
 
 from benchmarks.cluster import cpu_s, running_cluster
 from benchmarks.flow import BATCH, list_pass, load_normal_closed, send_listed_pass
-from benchmarks.web_clients import CLIENTS
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
@@ -31,12 +32,14 @@ from matchengine.exchange.layout import COMMAND
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
+#: So many pages, and as many other clients.
+CLIENTS = 100
+#: Much of the work for a short piece is done after it.  The whole flow is four times what the nodes remember, so it
+#: shows lasting load, with more noise.
 PIECE_BYTES = 100 * BATCH * COMMAND.size
-#: Much of the work for a short piece is done after it.  Long pieces show lasting load, with more noise.
-LONG_PIECE_BYTES = 7 * PIECE_BYTES
 PASS = 2
 #: Of one case.  The clients answer no pings, so the gateway would drop them after 40 s.
-SECONDS = 25.0
+SECONDS = 24.0
 #: How long the clients may take for the rest of a piece, and how often they are asked.
 PATIENCE_S = 2.0
 LOOK_S = 0.02
@@ -45,8 +48,11 @@ LOOK_S = 0.02
 class Case(StrEnum):
     """What is measured; processes hang by SIGSTOP."""
 
-    READING = "all clients read"
-    LASTING = "all clients read, long pieces"
+    READING = "all clients read, short pieces"
+    LASTING = "all clients read"
+    LEFTOVER = "all clients read, and get only leftover time, as does the gateway"
+    #: The nodes do the same for them as for hundreds, whose bytes are not copied on this machine then.
+    TWO_CLIENTS = "one page and one other client read"
     HUNG_CLIENTS = "all clients hang"
     HUNG_GATEWAY = "the gateway hangs"
 
@@ -122,35 +128,48 @@ class ReadMarket(Market):
 
 
 async def _measure(case: Case, commands: bytes) -> None:
+    count = 1 if case is Case.TWO_CLIENTS else CLIENTS
     async with (
         running_cluster() as plain,
         running_cluster() as cluster,
         ExchangeClient(plain.addresses) as plain_client,
         ExchangeClient(cluster.addresses) as client,
         _gateway(cluster) as (gateway, address),
-        _clients(address, await list_pass(client, PASS)) as clients,
+        _clients(address, await list_pass(client, PASS), count) as clients,
     ):
         await list_pass(plain_client, PASS)
         alone = Market(plain, plain_client)
-        is_read = case in (Case.READING, Case.LASTING)
+        is_read = case not in (Case.HUNG_CLIENTS, Case.HUNG_GATEWAY)
         followed = ReadMarket(cluster, client, clients) if is_read else Market(cluster, client)
         followed.pids |= {"gateway": [gateway.pid], "clients": [clients.pid]}
         clients.send_signal(signal.SIGSTOP)
         if case is Case.HUNG_GATEWAY:
             gateway.freeze()
-        await _in_turn(commands, LONG_PIECE_BYTES if case is Case.LASTING else PIECE_BYTES, (alone, followed))
+        if case is Case.LEFTOVER:
+            _leave_leftovers(gateway.pid, clients.pid)
+        is_lasting = is_read and case is not Case.READING
+        await _in_turn(commands, len(commands) if is_lasting else PIECE_BYTES, (alone, followed))
         clients.send_signal(signal.SIGCONT)
         if case is Case.HUNG_CLIENTS:
             await asyncio.sleep(PATIENCE_S)
         _show(case, alone, followed, await _got(clients), await _trades(cluster))
 
 
+def _leave_leftovers(*pids: int) -> None:
+    """Let all threads of processes run only when a processor has nothing else to do."""
+    for pid in pids:
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(ProcessLookupError):
+                os.sched_setscheduler(int(thread.name), os.SCHED_IDLE, os.sched_param(0))
+
+
 async def _in_turn(commands: bytes, piece_bytes: int, markets: Sequence[Market]) -> None:
     end = time.monotonic() + SECONDS
-    for number, start in enumerate(range(0, len(commands), piece_bytes)):
+    # The flow leaves no order open, so it can be sent again.
+    for number, start in enumerate(itertools.cycle(range(0, len(commands), piece_bytes))):
         for market in reversed(markets) if number % 2 else markets:
             await market.send(commands[start : start + piece_bytes])
-        if time.monotonic() > end:
+        if number and time.monotonic() > end:
             break
 
 
@@ -162,7 +181,7 @@ def _show(case: Case, alone: Market, followed: Market, got: Counter[str], trades
         f"in equal processor time of the nodes {alone.used_s['nodes'] / followed.used_s['nodes']:.2f}\n"
         f"  alone    {alone}\n  followed {followed}\n"
         f"  delivered {got['bytes'] / 1e6:,.0f} MB, and {got['trades']:,} of {trades:,} trades to the first client; "
-        f"{got['dropped']} of {2 * CLIENTS} clients were dropped, {got['gaps']} connections ended at a gap",
+        f"{got['dropped']} clients were dropped, {got['gaps']} connections ended at a gap",
         flush=True,
     )
 
@@ -194,9 +213,10 @@ async def _gateway(cluster: LocalCluster) -> AsyncIterator[tuple[ChildProcess, s
 
 
 @contextlib.asynccontextmanager
-async def _clients(address: str, symbol: str) -> AsyncIterator[asyncio.subprocess.Process]:
+async def _clients(address: str, symbol: str, count: int) -> AsyncIterator[asyncio.subprocess.Process]:
     """All clients, which follow one market, in a process of their own."""
-    command, pipe = [sys.executable, "-m", "benchmarks.web_clients", address, symbol], asyncio.subprocess.PIPE
+    command = [sys.executable, "-m", "benchmarks.web_clients", address, symbol, str(count)]
+    pipe = asyncio.subprocess.PIPE
     clients = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)
     try:
         await _got(clients)
