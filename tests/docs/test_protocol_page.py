@@ -54,7 +54,7 @@ class Exchange:
         self.machine = SessionMachine(ExchangeStateMachine())
         self.index = 0
         self.written = b""
-        self.commands = CommandGatherer(lambda data, done: done(self.apply(data)), lambda: True)
+        self.commands = CommandGatherer(lambda data, done: done(self.apply(data)), lambda: True, lambda send: send())
         self.apply(raise_levels_envelope(Levels(2, 0)))
         self.apply(open_envelope("lister", 1))
         self.apply(command_envelope(1, 1, 0, pack_instrument("ACME", "0.01", "1")))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 
 import pytest
@@ -53,7 +53,11 @@ class Node:
         #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
-        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.takes_gathered_commands, limits)
+        #: What the gatherer has put off until the end of the turn.
+        self.soon: list[Callable[[], None]] = []
+        self.gatherer = CommandGatherer(
+            self.propose, lambda: self.machine.takes_gathered_commands, self.soon.append, limits
+        )
         self.apply(raise_levels_envelope(Levels(1, 0)))
         for session in range(1, 301):
             self.apply(open_envelope(f"{session % 2}", session))
@@ -75,7 +79,16 @@ class Node:
             done(Failure(self.refusal))
 
     def send(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
-        """A client's command; returns the envelope that it has in an entry of its own."""
+        """A client's command that is alone in its turn; returns the envelope that it has in an entry of its own."""
+        envelope = self.arrive(session, sequence, payload)
+        self.end_turn()
+        return envelope
+
+    def end_turn(self) -> None:
+        while self.soon:
+            self.soon.pop(0)()
+
+    def arrive(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
         command = SessionCommand(session, sequence, 0, payload)
 
         def done(outcome: Outcome | Failure) -> None:
@@ -113,6 +126,30 @@ def test_two_entries_go_at_once_and_what_comes_then_goes_together_when_one_is_do
     assert len(node.proposed) == 3
     node.commit()
     assert node.proposed[3:] == [gathered((6, 1))]
+
+
+def test_the_commands_of_one_turn_share_an_entry():
+    node = Node()
+    for session in (1, 2, 3):
+        node.arrive(session, 1)
+    assert (node.proposed, len(node.soon)) == ([], 1)
+    node.end_turn()
+    for session in (4, 5):
+        node.arrive(session, 1)
+    node.end_turn()
+    assert node.proposed == [gathered((1, 1), (2, 1), (3, 1)), gathered((4, 1), (5, 1))]
+
+
+def test_the_end_of_a_turn_adds_no_third_entry():
+    node = Node()
+    node.send(1, 1)
+    node.arrive(2, 1)
+    node.gatherer.send_waiting()
+    node.arrive(3, 1)
+    node.end_turn()
+    assert len(node.proposed) == 2
+    node.commit()
+    assert node.proposed[2:] == [gathered((3, 1))]
 
 
 def test_a_client_alone_waits_for_nothing_but_its_own_entry():
@@ -318,12 +355,15 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             session = random.choice(list(last))
             last[session] += 1
             payloads[session, last[session]] = payload = random.randbytes(random.randrange(limits.large_bytes + 20))
-            node.send(session, last[session], payload)
+            node.arrive(session, last[session], payload)
         elif node.under_way:
             node.commit()
         elif chance > 0.95:
             node.raise_to(2)
-        assert node.gatherer.has_waiting <= (len(node.under_way) >= limits.entries)
+        if random.random() < 0.7:
+            node.end_turn()
+        assert node.gatherer.has_waiting <= (len(node.under_way) >= limits.entries or bool(node.soon))
+    node.end_turn()
     while node.under_way:
         node.commit()
     assert node.told.keys() == payloads.keys()

@@ -26,7 +26,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = CommandGatherer(self.propose, lambda: False)
+        self.commands = CommandGatherer(self.propose, lambda: False, lambda send: send())
 
     def propose(self, data, done):
         self.proposed.append(data)

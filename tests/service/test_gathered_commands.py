@@ -37,12 +37,22 @@ def arrival(node, count):
     return arrived
 
 
+async def take_both_entries(node, channel, requests):
+    """Send two commands in turns of their own; returns their calls."""
+    calls = []
+    for request in requests:
+        calls.append(MachineStub(channel).Apply(request))
+        await node.engine.wait_held(len(calls))
+    return calls
+
+
 async def test_unary_calls_and_streams_share_an_entry_and_each_command_gets_its_own_answer(node, serving):
     async with serving(node, machine_services) as channel:
         requests = await first_commands(node, channel, 2, 6)
         machine, arrived = MachineStub(channel), arrival(node, 6)
+        calls = [*await take_both_entries(node, channel, requests[:2]), machine.Apply(requests[2])]
         streams = [machine.ApplyStream(iter([request])) for request in requests[3:]]
-        told = asyncio.gather(*map(machine.Apply, requests[:3]), *(stream.read() for stream in streams))
+        told = asyncio.gather(*calls, *(stream.read() for stream in streams))
         await arrived.wait()
         while node.engine.held:
             node.engine.release(1)
@@ -60,7 +70,8 @@ async def test_the_failure_of_an_entry_ends_the_call_of_each_of_its_commands(nod
     error, code, _ = transport_failure
     async with serving(node, machine_services) as channel:
         requests, arrived = await first_commands(node, channel, 2, 5), arrival(node, 5)
-        told = asyncio.gather(*map(MachineStub(channel).Apply, requests), return_exceptions=True)
+        calls = await take_both_entries(node, channel, requests[:2])
+        told = asyncio.gather(*calls, *map(MachineStub(channel).Apply, requests[2:]), return_exceptions=True)
         await arrived.wait()
         node.engine.fail_after, node.engine.failure = 2, error
         node.engine.release()

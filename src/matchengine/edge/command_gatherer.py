@@ -1,19 +1,20 @@
 """Puts the small commands of many sessions into common entries of the log, which cost less than one for each.
 
-A command goes out at once while fewer than two entries with small commands are under way, so a client that sends one
-after the other never waits here.  Otherwise commands wait, and go together as soon as one of the entries is done or
-they fill an entry.  A large command always goes out at once, in an entry of its own.
+While fewer than two entries with small commands are under way, commands go at the end of the turn in which they came.
+The engine would not have begun with them earlier, so a client that sends one after the other is not delayed.  Otherwise
+commands wait, and go together as soon as one of the entries is done or they fill an entry.  A large command always goes
+out at once, in an entry of its own.
 
-Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands wait only while
-entries are under way, whose end sends them, also when leadership is lost or the node stops: the engine then refuses
-them.  An error of an entry means for each of its commands what it would mean for an entry of its own.  Memory is
-bounded: at most one entry's worth of commands waits, and the engine bounds what is under way by bytes.
+Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands wait only for the
+end of the turn or of an entry, which sends them, also when leadership is lost or the node stops: the engine then
+refuses them.  An error of an entry means for each of its commands what it would mean for an entry of its own.  Memory
+is bounded: at most one entry's worth of commands waits, and the engine bounds what is under way by bytes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -31,6 +32,8 @@ from matchengine.sessions import (
 
 #: See :meth:`matchengine.engine.LocalReplica.propose`.
 Propose: TypeAlias = Callable[[bytes, Done], None]
+#: Calls an action when the node has read what has arrived by now, such as ``call_soon`` of an event loop.
+Soon: TypeAlias = Callable[[Callable[[], None]], object]
 
 
 class GatheringLimits(msgspec.Struct, frozen=True):
@@ -50,50 +53,57 @@ class GatheringLimits(msgspec.Struct, frozen=True):
 GATHERING: Final = GatheringLimits()
 
 
-class _Waiting(NamedTuple):
-    """A command and the callback for its outcome."""
-
-    command: SessionCommand
-    done: Done
-
-
 class CommandGatherer:
     """All session commands of a node pass through one gatherer; ``may_gather()`` tells if they may share entries."""
 
-    def __init__(self, propose: Propose, may_gather: Callable[[], bool], limits: GatheringLimits = GATHERING) -> None:
+    def __init__(
+        self, propose: Propose, may_gather: Callable[[], bool], soon: Soon, limits: GatheringLimits = GATHERING
+    ) -> None:
         self._propose = propose
         self._may_gather = may_gather
+        self._soon = soon
         self._limits = limits
         #: Entries with small commands that have no outcome yet, and the commands without one, waiting ones included.
         self._under_way = 0
         self._unanswered = 0
-        self._waiting: list[_Waiting] = []
+        #: The commands that wait, and the callback for the outcome of each.
+        self._waiting: list[SessionCommand] = []
+        self._callbacks: list[Done] = []
         #: The size of the entry that the waiting commands will make.
         self._waiting_bytes = ENVELOPE.size
+        self._is_turn_ending = False
 
     @property
     def has_waiting(self) -> bool:
-        """Whether commands wait for an entry to be done."""
+        """Whether commands wait for the end of the turn or of an entry."""
         return bool(self._waiting)
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
         if len(command.payload) >= self._limits.large_bytes or not self._may_gather():
-            if any(waiting.command.session_id == command.session_id for waiting in self._waiting):
+            if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
             self._propose(command_envelope(*command), done)
         elif self._unanswered >= self._limits.commands:
             done(Failure(refusal_error(RefusalReason.BUSY)))
         else:
-            self._add(_Waiting(command, done))
+            self._add(command, done)
 
-    def _add(self, waiting: _Waiting) -> None:
-        size = COMMAND_ROW.size + len(waiting.command.payload)
+    def _add(self, command: SessionCommand, done: Done) -> None:
+        size = COMMAND_ROW.size + len(command.payload)
         if self._waiting_bytes + size > self._limits.entry_bytes:
             self.send_waiting()
-        self._waiting.append(waiting)
+        self._waiting.append(command)
+        self._callbacks.append(done)
         self._waiting_bytes += size
         self._unanswered += 1
+        # Not at once: the first two commands of a crowd would take both entries, and all others would wait for them.
+        if not self._is_turn_ending and self._under_way < self._limits.entries:
+            self._is_turn_ending = True
+            self._soon(self._end_turn)
+
+    def _end_turn(self) -> None:
+        self._is_turn_ending = False
         self._send_if_due()
 
     def _send_if_due(self) -> None:
@@ -104,17 +114,18 @@ class CommandGatherer:
         """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
         if not self._waiting:
             return
-        sent, self._waiting, self._waiting_bytes = self._waiting, [], ENVELOPE.size
+        envelope, sent = commands_envelope(self._waiting), self._callbacks
+        self._waiting, self._callbacks, self._waiting_bytes = [], [], ENVELOPE.size
         self._under_way += 1
-        self._propose(commands_envelope([command for command, _ in sent]), lambda outcome: self._settle(sent, outcome))
+        self._propose(envelope, lambda outcome: self._settle(sent, outcome))
 
-    def _settle(self, sent: list[_Waiting], outcome: Outcome | Failure) -> None:
+    def _settle(self, sent: list[Done], outcome: Outcome | Failure) -> None:
         self._under_way -= 1
         self._unanswered -= len(sent)
         if isinstance(outcome, Failure) or len(sent) == 1:
-            for _, done in sent:
+            for done in sent:
                 done(outcome)
         else:
-            for (_, done), answer in zip(sent, split_answers(outcome.result, len(sent)), strict=True):
+            for done, answer in zip(sent, split_answers(outcome.result, len(sent)), strict=True):
                 done(Outcome(outcome.index, answer))
         self._send_if_due()

@@ -86,7 +86,7 @@ class _WatchedGatherer(CommandGatherer):
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
-        super().__init__(self._propose_entry, lambda: sessions.takes_gathered_commands, limits)
+        super().__init__(self._propose_entry, lambda: sessions.takes_gathered_commands, process.before_pump, limits)
         self._process = process
         self.under_way = 0
 
@@ -100,7 +100,7 @@ class _WatchedGatherer(CommandGatherer):
         self.under_way += 1
         process.observer.asked(process, command)
         super().propose(command, told)
-        if self.has_waiting:
+        if self._under_way >= self._limits.entries and self.has_waiting:
             process.context.traps.comes(Moment.COMMANDS_WAIT, process.id)
 
     def _propose_entry(self, data: bytes, done: Done) -> None:

@@ -189,6 +189,7 @@ class SimulatedProcess:
         #: By peer, the term and the number of the newest append that it has answered in that term.
         self.heard: dict[ServerId, tuple[Term, int]] = {}
         self._pump_due = False
+        self._before_pump: list[Callable[[], None]] = []
         self._has_led = False
         self._network = network
         self._look = observer.look
@@ -283,6 +284,11 @@ class SimulatedProcess:
             return
         self._look(self)
 
+    def before_pump(self, action: Callable[[], None]) -> None:
+        """Call ``action`` at the end of this turn; a turn that ends late has several events."""
+        self._before_pump.append(action)
+        self._wake()
+
     def _wake(self) -> None:
         self._pump_due = True
 
@@ -294,6 +300,8 @@ class SimulatedProcess:
             self._pump()
 
     def _pump(self) -> None:
+        while self._before_pump:
+            self._before_pump.pop(0)()
         try:
             more = self.replica.pump()
         except Exception as error:  # noqa: BLE001 - as in the real adapter: part is done and the rest lost
@@ -301,7 +309,7 @@ class SimulatedProcess:
             return
         self._pump_due = False
         self.coroutines.run()
-        if more or self._pump_due:
+        if more or self._pump_due or self._before_pump:
             self._pump_due = False
             self.context.timeline.after(10, self.enter, self._pump)
 
