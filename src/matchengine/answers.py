@@ -5,11 +5,13 @@ Replicas may cut the chunks at different places; the bytes are equal.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final, TypeAlias
 
 #: A small answer is bytes, a large one is a tuple of chunks.
 Answer: TypeAlias = bytes | tuple[bytes, ...]
+#: For ``isinstance``, where a union would be made anew for every command.
+ANSWER_TYPES: Final = (bytes, tuple)
 
 #: Approximate maximum size of a chunk; smaller answers are not divided.
 CHUNK_BYTES: Final = 1024 * 1024
@@ -74,8 +76,10 @@ def pieces(answer: Answer, size: int, start: int = 0) -> Iterator[bytes]:
         yield b"".join(parts)
 
 
-def divided(answer: Answer, sizes: Iterable[int]) -> list[Answer]:
+def divided(answer: Answer, sizes: tuple[int, ...]) -> list[Answer]:
     """Consecutive parts of an answer that has all of these bytes; a chunk that lies in one part is not copied."""
+    if sizes == tuple(map(len, chunks_of(answer))):
+        return list(chunks_of(answer))  # as usual with small parts, which are one chunk each
     chunks, chunk, at = iter(chunks_of(answer)), b"", 0
     found: list[Answer] = []
     for size in sizes:

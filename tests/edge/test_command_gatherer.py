@@ -22,7 +22,6 @@ from matchengine.sessions import (
     SessionCommand,
     SessionMachine,
     SessionStatus,
-    command_envelope,
     commands_envelope,
     decode_answer,
     open_envelope,
@@ -96,7 +95,7 @@ class Node:
             self.told[session, sequence] = outcome
 
         self.gatherer.propose(command, done)
-        return command_envelope(*command)
+        return command.envelope()
 
     def commit(self) -> None:
         data, done = self.under_way.popleft()

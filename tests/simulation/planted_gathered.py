@@ -31,7 +31,7 @@ GATHERED = (
     Planted("gathered commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._gathered, {
                 "self._command(entry, command, place)":
-                "self._command(entry, command._replace(acknowledged=0), place)"}),
+                "self._command(entry, msgspec.structs.replace(command, acknowledged=0), place)"}),
             (F.SUCCESSION,), habits=gathering),
     # --- the leader ---
     Planted("answers are told in the order of their size", "", "acknowledged commands kept",

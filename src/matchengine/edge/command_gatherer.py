@@ -25,7 +25,6 @@ from matchengine.sessions import (
     COMMAND_ROW,
     ENVELOPE,
     SessionCommand,
-    command_envelope,
     commands_envelope,
     split_answers,
 )
@@ -83,7 +82,7 @@ class CommandGatherer:
         if len(command.payload) >= self._limits.large_bytes or not self._may_gather():
             if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
-            self._propose(command_envelope(*command), done)
+            self._propose(command.envelope(), done)
         elif self._unanswered >= self._limits.commands:
             done(Failure(refusal_error(RefusalReason.BUSY)))
         else:

@@ -47,6 +47,11 @@ class FrameType(IntEnum):
     ERROR = 255
 
 
+#: The frames of every order.  In Python 3.11 a member of an enum is slower to look up than a global.
+_ORDERS_TYPE: Final = FrameType.ORDERS
+_REPORTS_TYPE: Final = FrameType.REPORTS
+
+
 class ErrorCode(IntEnum):
     """Why a node ends a connection, as far as it matters for what the client does next."""
 
@@ -147,7 +152,7 @@ class ReportsFrame(msgspec.Struct, frozen=True, gc=False):
     def encode(self) -> bytes:
         """The whole frame."""
         fields = _REPORTS.pack(self.sequence, self.status, self.index, self.place, self.position, self.more)
-        return _frame(FrameType.REPORTS, fields + self.packed)
+        return _frame(_REPORTS_TYPE, fields + self.packed)
 
 
 class ErrorFrame(msgspec.Struct, frozen=True, gc=False):
@@ -211,7 +216,7 @@ class FrameReader:
 
 def decode_request(kind: int, body: bytes) -> ClientFrame:
     """A client's frame from its type and fields; InvalidArgumentError names the field, the value and the rule."""
-    if kind == FrameType.ORDERS:
+    if kind == _ORDERS_TYPE:
         return _orders(body)
     if kind == FrameType.OPEN:
         return _open(body)
@@ -227,7 +232,7 @@ def decode_request(kind: int, body: bytes) -> ClientFrame:
 
 
 def _orders(body: bytes) -> Orders:
-    _require_fields(FrameType.ORDERS, body, _ORDERS.size)
+    _require_fields(_ORDERS_TYPE, body, _ORDERS.size)
     sequence, acknowledged, position = _ORDERS.unpack_from(body)
     return Orders(sequence, acknowledged, position, body[_ORDERS.size :])
 

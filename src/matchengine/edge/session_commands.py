@@ -6,7 +6,7 @@ from typing import Protocol
 
 from matchengine.edge.command_gatherer import CommandGatherer
 from matchengine.engine import Done, Outcome
-from matchengine.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
+from matchengine.sessions import SESSION_OK, SessionCommand, SessionMachine, encode_answer
 
 
 class CommandNode(Protocol):
@@ -36,7 +36,7 @@ def propose_checked(node: CommandNode, machine: SessionMachine, command: Session
     """
     if node.is_leader and node.machine_is_readable:
         status = machine.refusal(command.session_id, command.sequence, command.acknowledged)
-        if status is not SessionStatus.OK:
+        if status is not SESSION_OK:
             done(Outcome(0, encode_answer(status)))
             return
     node.commands.propose(command, done)

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 #: So much of a feed is looked up at a time.
 _SOME_BYTES: Final = 2**20
+#: The second byte of a batch of rules.
+_RULES: Final = bytes([KIND_RULES])
 
 
 class Bookings:
@@ -40,7 +42,7 @@ class Bookings:
 
 def changed_bookings(batch: bytes, engine: MatchingEngine) -> set[int]:
     """The instruments in which a batch, which is yet to be executed, begins or ends to book positions."""
-    if batch[1:2] != bytes([KIND_RULES]) or (len(batch) - BATCH_HEADER.size) % COMMAND.size:
+    if batch[1:2] != _RULES or (len(batch) - BATCH_HEADER.size) % COMMAND.size:
         return set()
     return {
         instrument

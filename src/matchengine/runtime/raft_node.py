@@ -103,9 +103,7 @@ class RaftNode:
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = CommandGatherer(
-            self._propose, lambda: self.feature_levels.has_gathered_commands, lambda send: self._loop.call_soon(send)
-        )
+        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.has_gathered_commands, self._soon)
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
@@ -338,6 +336,9 @@ class RaftNode:
             done(Failure(NotLeaderError()))  # the engine may lead already, before this node was told
         else:
             self._engine.replica.propose(data, done, extensions)
+
+    def _soon(self, action: Callable[[], None]) -> None:
+        self._loop.call_soon(action)
 
     def propose_command(self, command: SessionCommand) -> asyncio.Future[Outcome]:
         """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.

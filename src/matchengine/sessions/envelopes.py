@@ -87,6 +87,11 @@ class SessionStatus(IntEnum):
     ENDED_BY_OPERATOR = 12
 
 
+#: For the way of every command.  In Python 3.11 a member of an enum is slow to look up, and slower to find by number.
+SESSION_OK: Final = SessionStatus.OK
+_STATUSES: Final = {status.value: status for status in SessionStatus}
+
+
 class LastEntry(NamedTuple):
     """A session and the index of its last entry."""
 
@@ -94,13 +99,17 @@ class LastEntry(NamedTuple):
     entry: int
 
 
-class SessionCommand(NamedTuple):
+class SessionCommand(msgspec.Struct, frozen=True, gc=False):
     """One command of a session, with its number and that of the last answer that the client has received."""
 
     session_id: int
     sequence: int
     acknowledged: int
     payload: bytes
+
+    def envelope(self) -> bytes:
+        """The entry that carries this command alone."""
+        return command_envelope(self.session_id, self.sequence, self.acknowledged, self.payload)
 
 
 class SessionAnswer(msgspec.Struct, frozen=True, gc=False):
@@ -167,7 +176,9 @@ def decode_answer(answer: Answer) -> SessionAnswer:
         raise ValueError(f"session answer: {len(header)} bytes are fewer than {ANSWER.size}") from None
     if version != VERSION:
         raise ValueError(f"session answer: version {version} is not {VERSION}")
-    return SessionAnswer(SessionStatus(status), value, behind(answer, ANSWER.size), place)
+    if status not in _STATUSES:
+        raise ValueError(f"session answer: {status} is not a status")
+    return SessionAnswer(_STATUSES[status], value, behind(answer, ANSWER.size), place)
 
 
 def answered_at(answer: Answer) -> tuple[int, int]:

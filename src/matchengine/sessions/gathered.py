@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from itertools import chain
 from struct import Struct
 from typing import Final
 
@@ -27,7 +26,6 @@ from matchengine.sessions.envelopes import (
     EnvelopeKind,
     SessionCommand,
     SessionStatus,
-    command_envelope,
 )
 
 #: A command's session, sequence, acknowledgement and size.
@@ -40,7 +38,7 @@ _SIZE_BYTES: Final = 8
 def commands_envelope(commands: Sequence[SessionCommand]) -> bytes:
     """The entry that carries these commands; a single one gets the envelope of a COMMAND, which is smaller."""
     if len(commands) == 1:
-        return command_envelope(*commands[0])
+        return commands[0].envelope()
     rows = [COMMAND_ROW.pack(c.session_id, c.sequence, c.acknowledged, len(c.payload)) for c in commands]
     head = ENVELOPE.pack(VERSION, EnvelopeKind.COMMANDS, 0, 0, len(commands), 0)
     return b"".join((head, *rows, *(c.payload for c in commands)))
@@ -52,21 +50,24 @@ def decode_commands(data: bytes) -> list[SessionCommand] | None:
     start = ENVELOPE.size + count * COMMAND_ROW.size
     if no_session or nothing or not 0 < count <= MAX_COMMANDS or len(data) < start:
         return None
-    rows = list(COMMAND_ROW.iter_unpack(data[ENVELOPE.size : start]))
-    if start + sum(size for _, _, _, size in rows) != len(data):
-        return None
     commands = []
-    for session_id, sequence, acknowledged, size in rows:
+    for session_id, sequence, acknowledged, size in COMMAND_ROW.iter_unpack(data[ENVELOPE.size : start]):
         commands.append(SessionCommand(session_id, sequence, acknowledged, data[start : start + size]))
         start += size
-    return commands
+    return commands if start == len(data) else None
 
 
 def encode_answers(index: int, answers: Sequence[Answer]) -> tuple[bytes, ...]:
     """The answer of the entry at ``index``, in chunks; the answers to its commands are not copied."""
-    sizes = struct.pack(f"<{len(answers)}Q", *map(size_of, answers))
-    head = ANSWER.pack(VERSION, SessionStatus.OK, 0, index) + sizes
-    return (head, *chain.from_iterable(map(chunks_of, answers)))
+    sizes, chunks = [], []
+    for answer in answers:
+        if isinstance(answer, bytes):
+            sizes.append(len(answer))
+            chunks.append(answer)
+        else:
+            sizes.append(size_of(answer))
+            chunks += answer
+    return (ANSWER.pack(VERSION, SessionStatus.OK, 0, index) + struct.pack(f"<{len(sizes)}Q", *sizes), *chunks)
 
 
 def split_answers(answer: Answer, count: int) -> list[Answer]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias
 
-from matchengine.answers import Answer, from_chunks, size_of
+from matchengine.answers import ANSWER_TYPES, Answer, from_chunks, size_of
 from matchengine.sessions.envelopes import SessionCommand
 from matchengine.sessions.gathered import encode_answers
 from matchengine.state_machine import Execution
@@ -55,7 +55,7 @@ class GatheredExecution:
         """The answer to the command whose turn it is; None if it needs another step."""
         if self._running is None:
             begun = self._begin(command, len(self._answers))
-            if isinstance(begun, bytes | tuple):
+            if isinstance(begun, ANSWER_TYPES):
                 return begun
             self._running = begun
         chunks = self._running.step()

@@ -7,10 +7,10 @@ from itertools import starmap, takewhile
 
 import msgspec
 
-from matchengine.answers import Answer, chunks_of, from_chunks, whole
+from matchengine.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
 from matchengine.errors import NewerVersionError
 from matchengine.levels import GATHERED_COMMANDS, MAX_LEVEL, SESSION_RULES, Levels, newest_levels
-from matchengine.raft.types import Entry, EntryType
+from matchengine.raft.types import Entry
 from matchengine.security.identity import owner_of
 from matchengine.sessions.bounded import BoundedTable, Ending
 from matchengine.sessions.envelopes import (
@@ -19,6 +19,7 @@ from matchengine.sessions.envelopes import (
     LEVELS,
     LEVELS_VERSION,
     MAX_CLIENT_NAME_BYTES,
+    SESSION_OK,
     EnvelopeKind,
     LastEntry,
     SessionCommand,
@@ -102,7 +103,7 @@ class SessionMachine:
         if session is None:
             return self._table.missing(session_id)
         if not self._table.is_full_with(len(session.answers), session.answer_bytes) or sequence <= session.last:
-            return SessionStatus.OK
+            return SESSION_OK
         if acknowledged <= session.acknowledged:
             return SessionStatus.SESSION_FULL  # without a look at every answer, for clients that repeat it at once
         full = self._table.is_full_with(*session.held_beyond(acknowledged))
@@ -165,7 +166,7 @@ class SessionMachine:
         A command takes several steps if the inner machine supports that, and so does an entry with many commands.
         """
         begun = self._begin(entry)
-        return _Answered(begun) if isinstance(begun, bytes | tuple) else begun
+        return _Answered(begun) if isinstance(begun, ANSWER_TYPES) else begun
 
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
@@ -263,7 +264,7 @@ class SessionMachine:
         if session is None:
             return encode_answer(self._table.missing(command.session_id))
         admission = self._table.admit(session, entry.index, command.sequence, command.acknowledged)
-        if admission is SessionStatus.OK:
+        if admission is SESSION_OK:
             return self._execute(entry, session, command.payload, place)
         return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
 
@@ -271,7 +272,7 @@ class SessionMachine:
         command = Entry(
             entry.index,
             entry.term,
-            EntryType.COMMAND,
+            entry.type,
             payload,
             entry.extensions,
             entry.appended_at,
@@ -341,6 +342,6 @@ class _Command:
 
 def _keep(table: SessionTable, session: Session, where: tuple[int, int], result: Answer) -> Answer:
     index, place = where
-    answer = encode_answer(SessionStatus.OK, index, result, place)
+    answer = encode_answer(SESSION_OK, index, result, place)
     table.keep(session, answer)
     return answer

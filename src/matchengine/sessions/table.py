@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from matchengine.answers import Answer, size_of
-from matchengine.sessions.envelopes import SessionStatus
+from matchengine.sessions.envelopes import SESSION_OK, SessionStatus
 
 #: The latest time that a snapshot can hold.  A leader's clock may be wrong by any amount, so stamps are cut to it.
 LAST_STAMP: Final = 2**63 - 1
@@ -73,8 +73,8 @@ class Session:
 
     def acknowledge(self, sequence: int) -> int:
         """Drop the answers up to ``sequence``; returns the bytes freed."""
-        freed = 0
-        while self.acknowledged < min(sequence, self.last):
+        freed, until = 0, min(sequence, self.last)
+        while self.acknowledged < until:
             self.acknowledged += 1
             freed += size_of(self.answers.pop(self.acknowledged))
         self.answer_bytes -= freed
@@ -180,7 +180,7 @@ class SessionTable:
         if sequence != session.last + 1:
             # A command before it was lost.  Executing this one would change the order in which the client sent them.
             return SessionStatus.SEQUENCE_GAP
-        return SessionStatus.SESSION_FULL if self.is_full(session) else SessionStatus.OK
+        return SessionStatus.SESSION_FULL if self.is_full(session) else SESSION_OK
 
     def keep(self, session: Session, answer: Answer) -> None:
         """Keep the answer to the session's next command."""
