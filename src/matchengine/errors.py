@@ -96,9 +96,10 @@ class EngineError(MatchEngineError):
 
 
 class MachineError(MatchEngineError):
-    """The state machine failed on a committed entry or broke its contract: the node stops.
+    """The state machine failed on a committed entry or broke its contract.
 
-    Every node stops at the same entry, and again at each start, until the machine's program is corrected.
+    Every node stops at the same entry, and again at each start, until the machine's program is corrected.  A client
+    also raises it for a result that does not have the declared type; the nodes go on then.
     """
 
 

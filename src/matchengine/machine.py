@@ -22,6 +22,7 @@ import msgspec
 
 from matchengine.errors import MachineError, RejectedError
 from matchengine.raft.types import Entry
+from matchengine.state_machine import require_plain_function
 
 C = TypeVar("C")
 R = TypeVar("R")
@@ -155,19 +156,45 @@ def is_bounded(data: bytes) -> bool:
     return not brackets
 
 
+class _Result(Generic[R]):
+    """Decodes what the method ``name`` returns."""
+
+    def __init__(self, name: str, kind: Any) -> None:
+        self._name = name
+        self._decoder: msgspec.json.Decoder[R] = msgspec.json.Decoder(kind)
+
+    def decode(self, data: bytes) -> R:
+        try:
+            return self._decoder.decode(data)
+        except msgspec.MsgspecError as error:
+            raise MachineError(
+                f"{self._name} has run, but its result does not have the declared type: {error}. "
+                "Correct the machine, or use the same version of it in the client as in the nodes"
+            ) from error
+
+
 class _Query:
-    """One method that clients may call."""
+    """One method that clients may call.  A request has a value for each parameter, in the order of the signature."""
 
     def __init__(self, owner: type, name: str, method: Callable[..., Any]) -> None:
+        require_plain_function(owner, name, method)
         hints = get_type_hints(method)
         self.signature = inspect.signature(method)
         _, *parameters = self.signature.parameters.values()
+        if any(each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD) for each in parameters):
+            raise TypeError(f"machine: {owner.__name__}.{name} takes any number of arguments; take a list or a dict")
         fields = [(each.name, hints.get(each.name, Any)) for each in parameters]
         arguments = msgspec.defstruct(name, fields, array_like=True, forbid_unknown_fields=True)
         self.method = method
         self.arguments = msgspec.json.Decoder(arguments)
         result = hints.get("return", Any)
-        self.result: msgspec.json.Decoder[Any] = msgspec.json.Decoder(owner if result is Self else result)
+        self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
+
+    def call(self, *values: object) -> object:
+        """The method's result; ``values`` begin with the machine."""
+        bound = self.signature.bind_partial()
+        bound.arguments.update(zip(self.signature.parameters, values, strict=True))
+        return self.method(*bound.args, **bound.kwargs)
 
 
 class MachineCodec(Generic[C, R]):
@@ -177,7 +204,7 @@ class MachineCodec(Generic[C, R]):
         command, result = _types_of(machine)
         self._name = machine.__name__
         self._command: msgspec.json.Decoder[C] = msgspec.json.Decoder(command)
-        self._result: msgspec.json.Decoder[R] = msgspec.json.Decoder(result)
+        self._result: _Result[R] = _Result(f"{self._name}.execute", result)
         self._state = msgspec.json.Decoder(machine) if machine.restore is Machine.restore else None
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
@@ -222,7 +249,7 @@ class MachineCodec(Generic[C, R]):
             arguments = msgspec.structs.astuple(asked.arguments.decode(raw))
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
             raise ValueError(f"{self._name} has no such query: {error}") from error
-        return ordered_json(asked.method(machine, *arguments))
+        return ordered_json(asked.call(machine, *arguments))
 
     # --- the client's side -----------------------------------------------------------------
 
@@ -236,14 +263,12 @@ class MachineCodec(Generic[C, R]):
         return data
 
     def result_in(self, answer: bytes) -> R:
-        """The result in an answer; raises RejectedError if the machine has rejected the command."""
+        """The result in an answer; RejectedError for a reject, and MachineError for a result of another type."""
         if not answer.startswith(_DONE):
             raise RejectedError(answer[1:].decode(errors="replace"))
         return self._result.decode(answer[1:])
 
-    def ask(
-        self, method: Callable[..., Any], *args: object, **kwargs: object
-    ) -> tuple[bytes, msgspec.json.Decoder[Any]]:
+    def ask(self, method: Callable[..., Any], *args: object, **kwargs: object) -> tuple[bytes, Callable[[bytes], Any]]:
         """The request that calls ``method`` on a node, and what decodes its answer; TypeError if it is not a query."""
         name = getattr(method, "__name__", "")
         asked = self._queries.get(name)
@@ -251,7 +276,8 @@ class MachineCodec(Generic[C, R]):
             raise TypeError(f"query: {name or method!r} is not a method of {self._name} that is marked with @query")
         bound = asked.signature.bind(None, *args, **kwargs)
         bound.apply_defaults()
-        return msgspec.json.encode((name, bound.args[1:])), asked.result
+        _, *values = bound.arguments.values()
+        return msgspec.json.encode((name, values)), asked.result.decode
 
 
 def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
@@ -263,6 +289,7 @@ def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
 def _codec_of(machine: type[Machine[Any, Any]]) -> MachineCodec[Any, Any]:
     if machine.execute is Machine.execute:
         raise TypeError(f"machine: {machine.__name__} has no method execute")
+    require_plain_function(machine, "execute", machine.execute)
     try:
         return MachineCodec(machine)
     except NameError as error:

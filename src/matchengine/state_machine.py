@@ -145,8 +145,13 @@ def require_machine(machine: object) -> None:
     if missing:
         raise TypeError(f"machine: {name} has no method {', '.join(missing)}; see matchengine.StateMachine")
     for method in _METHODS:
-        if inspect.iscoroutinefunction(getattr(machine, method)):
-            raise TypeError(f"machine: {name}.{method} is a coroutine function; it must be a plain one")
+        require_plain_function(type(machine), method, getattr(machine, method))
+
+
+def require_plain_function(owner: type, name: str, method: object) -> None:
+    """Raise TypeError for a coroutine function: a node does not await the methods of its machine."""
+    if inspect.iscoroutinefunction(method):
+        raise TypeError(f"machine: {owner.__name__}.{name} is a coroutine function; it must be a plain one")
 
 
 def answers_of(machine: StateMachine, entries: Sequence[Entry]) -> Sequence[bytes]:

@@ -61,8 +61,8 @@ def entries(*commands):
 
 
 def ask(machine, method, *args, **kwargs):
-    request, result = codec_of(type(machine)).ask(method, *args, **kwargs)
-    return result.decode(machine.query(request))
+    request, result_in = codec_of(type(machine)).ask(method, *args, **kwargs)
+    return result_in(machine.query(request))
 
 
 def test_the_base_class_speaks_every_contract():
@@ -257,6 +257,55 @@ def test_queries_call_what_is_marked_and_nothing_else():
     for request in (b'["secret",[]]', b'["execute",[1]]', b'["balance",[1]]', b'["balance",[]]', b"x", b"[" * 60_000):
         with pytest.raises(ValueError, match="Bank has no such query"):
             bank.query(request)
+
+
+class Careless(Machine[int, int]):
+    def execute(self, command):
+        pass
+
+    @query
+    def total(self) -> int:
+        return "many"
+
+    @query
+    def page(self, first: int, /, *, size: int = 3) -> list[int]:
+        return list(range(first, first + size))
+
+
+def test_a_query_may_have_parameters_that_are_passed_by_name_only():
+    assert ask(Careless(), Careless.page, 5) == [5, 6, 7]
+    assert ask(Careless(), Careless.page, 5, size=1) == [5]
+
+
+def test_a_result_of_another_type_is_an_error_of_the_library():
+    (answer,) = Careless().apply(entries(b"1"))
+    with pytest.raises(MachineError, match=r"Careless.execute has run, but its result .* `int`, got `null`"):
+        codec_of(Careless).result_in(answer)
+    with pytest.raises(MachineError, match=r"Careless.total has run, but its result .* `int`, got `str`"):
+        ask(Careless(), Careless.total)
+
+
+def test_methods_that_could_never_be_called_are_refused_before_any_command():
+    class Waiting(Machine[int, int]):
+        async def execute(self, command):
+            return command
+
+    class Late(Counter):
+        @query
+        async def get(self) -> int:
+            return self.total
+
+    class Open(Counter):
+        @query
+        def get(self, *keys: str) -> int:
+            return len(keys)
+
+    with pytest.raises(TypeError, match=r"Waiting\.execute is a coroutine function"):
+        codec_of(Waiting)
+    with pytest.raises(TypeError, match=r"Late\.get is a coroutine function"):
+        codec_of(Late)
+    with pytest.raises(TypeError, match=r"Open\.get takes any number of arguments"):
+        codec_of(Open)
 
 
 def test_a_client_does_not_send_what_is_no_command():

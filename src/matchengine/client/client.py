@@ -160,6 +160,7 @@ class MachineClient(Generic[C, R]):
 
         RejectedError when the machine rejects the command, RefusedError when it is too large, TypeError when it is not
         one of the machine's, and UnknownOutcomeError when no answer comes in time: it may still take effect, once.
+        MachineError when it was executed, but its result does not have the type that the machine declares.
         """
         return self._codec.result_in(await self._client.apply(self._codec.encode(command)))
 
@@ -168,6 +169,6 @@ class MachineClient(Generic[C, R]):
 
         ``method`` is one of the machine's that is marked with ``@query``.  RefusedError when it raises.
         """
-        request, result = self._codec.ask(method, *args, **kwargs)
-        found: T = result.decode(await self._client.query(request))
+        request, result_in = self._codec.ask(method, *args, **kwargs)
+        found: T = result_in(await self._client.query(request))
         return found
