@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from benchmarks.exchange_bench import GTC, IOC, batches, engine_with_instrument
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import (
     BATCH_HEADER,
     COMMAND,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
 from matchengine.errors import NewerVersionError
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.feeds.history import HISTORY_BATCHES, HISTORY_BYTES, AppliedBatch, History

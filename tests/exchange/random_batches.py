@@ -8,7 +8,7 @@ from hashlib import sha256
 from exchange_tools import batch, limits_batch, listed, rules_batch, terms, text_batch
 from kernel_builds import limited_work
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import ANSWER_HEADER, COMMAND
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import (

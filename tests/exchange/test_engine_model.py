@@ -22,7 +22,7 @@ from kernel_builds import BUILDS, limited_work
 from random_batches import SPECIAL, random_rules, random_special_order
 from trade_rules import TradeRules
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, OrdStatus, Rule

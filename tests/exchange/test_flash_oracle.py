@@ -1,4 +1,4 @@
-"""The public oracle: report streams of another author's generator, byte for byte, through the engine's door."""
+"""The public oracle: report streams of another author's generator, byte for byte, through the engine."""
 
 from __future__ import annotations
 

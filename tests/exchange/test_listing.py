@@ -23,7 +23,7 @@ from random_batches import executed, random_batch
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_RULES, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.queries import DayStatistics, Position
+from matchengine.exchange.queries import DaySummary, Position
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, Limit, Listing, OrdType, Phase, Reason, Rule
 
@@ -62,7 +62,7 @@ def test_a_change_takes_everything_along_in_the_new_sizes():
     assert engine.position(1, 2) == Position(60, 60 * 200, 0, 0, 120, 0, 999 * 20, 90)
     assert [engine.rule(2, rule) for rule in (Rule.HIGH_PRICE, Rule.MAX_AMOUNT, Rule.MIN_QUANTITY)] == [240, 40_000, 20]
     assert (engine.rule(2, Rule.PRICE_DIGITS), engine.rule(2, Rule.TAKER_FEE)) == (3, 10_000)
-    assert (engine.last_price(2), engine.day_statistics(2)) == (200, DayStatistics(200, 200, 200, 60))
+    assert (engine.last_price(2), engine.day_statistics(2)) == (200, DaySummary(200, 200, 200, 60))
     assert engine.book_sequence(2) == sequence
     assert engine.find_instrument("S1").number == 2
     assert [report.reason for report in run(engine, new(9, BUY, 31, 200, instrument=2))] == [

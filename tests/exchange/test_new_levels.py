@@ -6,7 +6,7 @@ import pytest
 from kernel_builds import BUILDS
 from worked_examples import Market
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 
 every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 

@@ -26,7 +26,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from matchengine.exchange import matching_engine
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import COMMAND, MAX_ACCOUNTS
 from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
 from matchengine.exchange.reference_book import ReferenceEngine

@@ -8,7 +8,7 @@ import pytest
 from exchange_tools import BUY, SELL, batch, instrument_batch, new, rules_batch
 from random_batches import random_command
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import REPORT
 from matchengine.exchange.types import ExecType, Phase, Rule
 from matchengine.exchange_machine import RecordedExchange

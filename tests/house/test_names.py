@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections import defaultdict
 from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parents[2] / "src" / "matchengine"
-#: One thing in two forms.  Everything else needs a name of its own, so these lists may only get shorter.
+TYPE_NAME = re.compile(r"[A-Z][a-z]\w*")
+#: One thing in two forms.  Everything else needs a name of its own.
 SAME_WITHOUT_ASYNC = {"Client", "ExchangeClient", "ExchangeReader", "MachineClient"}
-SAME_THING_IN_THE_KERNEL = {"AccountLimits", "DayStatistics", "InstrumentRules"}
 
 
 def places() -> dict[str, set[str]]:
@@ -23,6 +24,8 @@ def places() -> dict[str, set[str]]:
                 name = node.name
             elif isinstance(node, ast.AnnAssign) and ast.unparse(node.annotation) == "TypeAlias":
                 name = ast.unparse(node.target)
+            elif isinstance(node, ast.Assign) and TYPE_NAME.fullmatch(ast.unparse(node.targets[0])):
+                name = ast.unparse(node.targets[0])
             else:
                 continue
             if not name.startswith("_"):
@@ -32,5 +35,4 @@ def places() -> dict[str, set[str]]:
 
 def test_a_class_has_a_name_of_its_own() -> None:
     shared = {name: files for name, files in places().items() if len(files) > 1}
-    known = SAME_WITHOUT_ASYNC | SAME_THING_IN_THE_KERNEL
-    assert shared.keys() == known, {name: files for name, files in shared.items() if name not in known}
+    assert shared.keys() == SAME_WITHOUT_ASYNC

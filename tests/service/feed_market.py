@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
 from matchengine.raft.types import Entry

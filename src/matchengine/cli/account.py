@@ -11,7 +11,7 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.client.exchange import AccountLimits, ExchangeClient, ExchangeReader
+from matchengine.client.exchange import ExchangeClient, ExchangeReader, LimitArguments
 from matchengine.v1 import exchange_pb2 as pb
 
 app = App(name="account", help="Limit accounts, and show what they have traded.", result_action="return_value")
@@ -81,7 +81,7 @@ def set_(
 
     async def send() -> None:
         async with ExchangeClient(addresses, tls=tls, name="account") as client:
-            await client.set_limits(account, symbol, **cast("AccountLimits", limits))
+            await client.set_limits(account, symbol, **cast("LimitArguments", limits))
         if limits.get("max_position", "") not in ("", "0"):
             async with ExchangeReader(addresses, tls=tls) as reader:
                 if not (await reader.instrument_status(symbol)).rules.positions:

@@ -13,7 +13,7 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, to_json
-from matchengine.client.exchange import ExchangeClient, ExchangeReader, InstrumentRules
+from matchengine.client.exchange import ExchangeClient, ExchangeReader, RuleArguments
 from matchengine.v1 import exchange_pb2 as pb
 
 _SECOND_NS: Final = 10**9
@@ -181,7 +181,7 @@ def set_(
 
 async def _send(client: ExchangeClient, symbol: str, rules: dict[str, Any], *, cancel_orders: bool) -> None:
     async with client:
-        await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("InstrumentRules", rules))
+        await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("RuleArguments", rules))
 
 
 def status(

@@ -33,7 +33,7 @@ for _name, _place in {
     "backup": "backup:backup",
     "restore": "backup:restore",
     "trace": "trace:trace",
-    "log": "log:app",
+    "log": "raft_log:app",
     "session": "session:app",
     "completion": "completion:completion",
     "cert": "cert:app",

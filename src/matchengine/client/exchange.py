@@ -331,7 +331,7 @@ class OrderTerms(TypedDict, total=False):
     partner: int | str
 
 
-class InstrumentRules(TypedDict, total=False):
+class RuleArguments(TypedDict, total=False):
     """Rules of an instrument, as in ``InstrumentRules`` of the protocol."""
 
     phase: pb.Phase
@@ -370,7 +370,7 @@ class InstrumentRules(TypedDict, total=False):
     closed_at: int
 
 
-class AccountLimits(TypedDict, total=False):
+class LimitArguments(TypedDict, total=False):
     """Limits of an account, as in ``AccountLimits`` of the protocol."""
 
     blocked: bool
@@ -619,7 +619,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         return response
 
-    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[InstrumentRules]) -> None:
+    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
         """Set rules of an instrument; the phase begins last.  An empty text or 0 removes a rule.
 
         With ``cancel_orders``, the open orders of all accounts in the instrument are cancelled then.
@@ -631,7 +631,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if response.reason:
             raise RefusedError(f"rules of {symbol}: {response.reason}")
 
-    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[AccountLimits]) -> None:
+    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set limits of an account, in one instrument or in all; an empty text, 0 or False removes one.
 
         RefusedError for a value that is not valid.

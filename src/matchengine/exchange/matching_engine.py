@@ -9,7 +9,7 @@ from heapq import nsmallest
 from types import FunctionType
 from typing import Final
 
-from matchengine.exchange.door import NEWEST_LEVEL, Door
+from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
 from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.kernel.frozen import FrozenBooks
@@ -20,7 +20,7 @@ from matchengine.exchange.kernel.kernel import Kernel
 from matchengine.exchange.kernel.own_reports import OwnReports
 from matchengine.exchange.kernel.unseen_orders import FOR_CLOSE, offset_of, reference_of
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, REPORT
-from matchengine.exchange.queries import AuctionResult, DayStatistics, Level, OpenOrder, Position, Quote
+from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position, Quote
 from matchengine.exchange.snapshot import (
     ORDER,
     STEP,
@@ -51,7 +51,7 @@ TWO_64: Final = 2**64
 TWO_32: Final = 2**32
 
 
-class MatchingEngine(Door):
+class MatchingEngine(BaseEngine):
     """Price-time priority over several instruments.
 
     Only :meth:`execute`, :meth:`begin` and :meth:`restore` change the state.  The cost of a query grows with its
@@ -72,7 +72,7 @@ class MatchingEngine(Door):
         return kernel
 
     def raise_level(self, level: int) -> None:
-        """See :meth:`Door.raise_level`."""
+        """See :meth:`BaseEngine.raise_level`."""
         super().raise_level(level)
         self._kernel.set_level(level)
 
@@ -127,7 +127,7 @@ class MatchingEngine(Door):
         return self.order(account, cl_ord_id) is not None
 
     def is_delisted(self, instrument: int) -> bool:
-        """See :meth:`Door.is_delisted`."""
+        """See :meth:`BaseEngine.is_delisted`."""
         return self._kernel.rule(instrument, Rule.PHASE) == Phase.DELISTED
 
     def _has_orders(self, instrument: int) -> bool:
@@ -392,9 +392,9 @@ class MatchingEngine(Door):
         number = self._side_index(instrument, Side.BUY) // 2
         return [(start, step) for other, start, step in STEP.iter_unpack(self._kernel.steps()) if other == number]
 
-    def day_statistics(self, instrument: int) -> DayStatistics:
+    def day_statistics(self, instrument: int) -> DaySummary:
         """What has traded today; KeyError for an unknown instrument."""
-        return DayStatistics(*self._kernel.statistics(self._side_index(instrument, Side.BUY) // 2, self.time))
+        return DaySummary(*self._kernel.statistics(self._side_index(instrument, Side.BUY) // 2, self.time))
 
     def position(self, account: int, instrument: int) -> Position | None:
         """What the account has traded in an instrument while that was booked, with its limits, or None."""

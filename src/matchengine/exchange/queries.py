@@ -42,7 +42,7 @@ class AuctionResult(msgspec.Struct, frozen=True, gc=False):
     surplus_side: int
 
 
-class DayStatistics(msgspec.Struct, frozen=True, gc=False):
+class DaySummary(msgspec.Struct, frozen=True, gc=False):
     """What has traded since midnight, UTC: the first, the highest and the lowest price, and the quantity.
 
     All are 0 without a trade.

@@ -7,14 +7,14 @@ from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from itertools import groupby, islice
 
-from matchengine.exchange.door import NEWEST_LEVEL, Door
+from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.layout import (
     BOOK_UPDATE,
     MAX_ACCOUNTS,
     REPORT,
 )
-from matchengine.exchange.queries import DayStatistics, Level
+from matchengine.exchange.queries import DaySummary, Level
 from matchengine.exchange.reference_accounts import ReferenceAccounts, fee_rule
 from matchengine.exchange.reference_records import ReferenceCommand, ReferenceOrder, limited, pegged
 from matchengine.exchange.reference_relisting import convert, near
@@ -56,7 +56,7 @@ from matchengine.exchange.types import (
 )
 
 
-class ReferenceState(Door):
+class ReferenceState(BaseEngine):
     """The orders in the book are in one list, those that wait for a stop price and unseen ones in others."""
 
     def __init__(self, level: int = NEWEST_LEVEL) -> None:
@@ -88,7 +88,7 @@ class ReferenceState(Door):
         self.book_sequences[len(self.instruments)] = self.last_prices[len(self.instruments)] = 0
 
     def is_delisted(self, instrument: int) -> bool:
-        """See :meth:`Door.is_delisted`."""
+        """See :meth:`BaseEngine.is_delisted`."""
         return self.rules.get(instrument, Rule.PHASE) == Phase.DELISTED
 
     def _has_orders(self, instrument: int) -> bool:
@@ -118,7 +118,7 @@ class ReferenceState(Door):
         return True
 
     def raise_level(self, level: int) -> None:
-        """See :meth:`Door.raise_level`."""
+        """See :meth:`BaseEngine.raise_level`."""
         if level > 1 >= self.level:
             self.days.clear()  # snapshots of lower levels do not have them
         super().raise_level(level)
@@ -140,13 +140,13 @@ class ReferenceState(Door):
         day, trades = self.days.get(instrument, (today, []))
         self.days[instrument] = (today, (trades if day == today else []) + [(price, quantity)])
 
-    def day_statistics(self, instrument: int) -> DayStatistics:
+    def day_statistics(self, instrument: int) -> DaySummary:
         """As :meth:`matchengine.exchange.matching_engine.MatchingEngine.day_statistics`."""
         day, trades = self.days.get(instrument, (0, []))
         if not trades or day != self.time // A_DAY or not self.level:
-            return DayStatistics(0, 0, 0, 0)
+            return DaySummary(0, 0, 0, 0)
         prices, volume = [price for price, _ in trades], sum(quantity for _, quantity in trades)
-        return DayStatistics(prices[0], max(prices), min(prices), min(volume, MAX_INT64))
+        return DaySummary(prices[0], max(prices), min(prices), min(volume, MAX_INT64))
 
     def _is_open(self, account: int, cl_ord_id: int) -> bool:
         return self._find(account, cl_ord_id) is not None

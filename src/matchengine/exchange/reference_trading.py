@@ -337,7 +337,7 @@ class ReferenceTrading(ReferenceState):
         return [order for order in self.waiting if self._is_reached(order) and self._is_continuous(order)]
 
     def raise_level(self, level: int) -> None:
-        """See :meth:`Door.raise_level`."""
+        """See :meth:`BaseEngine.raise_level`."""
         super().raise_level(level)
         self._keep_reached()  # level 3 has left some of them waiting
         for order in self.orders:

@@ -22,7 +22,7 @@ from matchengine.replay.reports_file import open_reports
 from matchengine.replay.run import ClusterRun, RunOutcome, run_in_process
 from matchengine.replay.workload import ReplayWorkload
 
-Format = Literal["flash", "lobster"]
+RecordingFormat = Literal["flash", "lobster"]
 NODES: Final = (0, 1, 3)
 MIN_WINDOW: Final = 16
 MAX_WINDOW: Final = 512
@@ -33,7 +33,7 @@ class ReplayOptions(msgspec.Struct, frozen=True):
     """Options of a replay; raises InputError for invalid values and combinations."""
 
     path: Path
-    format: Format
+    format: RecordingFormat
     nodes: int
     batch: int = 1000
     kill_leader_at: tuple[float, ...] = ()
@@ -91,7 +91,7 @@ def _is_part_of(file: Path, recording: Path) -> bool:
 class ReplayResult(msgspec.Struct, frozen=True):
     """The object that ``--json`` prints; fields that do not apply are null."""
 
-    format: Format
+    format: RecordingFormat
     nodes: int
     batch: int
     messages: int

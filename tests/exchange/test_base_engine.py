@@ -1,4 +1,4 @@
-"""The door: headers, bounds, time, instruments, newer layouts."""
+"""The base of both engines: headers, bounds, time, instruments, newer layouts."""
 
 from __future__ import annotations
 

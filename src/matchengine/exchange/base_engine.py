@@ -47,7 +47,7 @@ _OPERATORS_OF_LEVEL_3: Final = _OPERATORS + bytes([CommandType.CANCEL_ALL])
 
 
 # A base class, so that the engine and the reference book answer headers, instruments and time by the same code.
-class Door(ABC):
+class BaseEngine(ABC):
     """Checks headers and bounds, keeps time and instruments; the subclass matches the orders.
 
     ``level`` is the feature level, which decides what commands can do; it only rises, by :meth:`raise_level`.

@@ -115,30 +115,30 @@ def cluster() -> FakeCluster:
 
 
 @pytest.fixture
-def pursuit(cluster: FakeCluster) -> SessionDriver[bytes, str]:
+def driver(cluster: FakeCluster) -> SessionDriver[bytes, str]:
     return SessionDriver(("a", "b"), cluster, cluster)
 
 
 @pytest.fixture
-def conversing(cluster: FakeCluster, pursuit: SessionDriver[bytes, str]) -> SessionDriver[bytes, str]:
+def conversing(cluster: FakeCluster, driver: SessionDriver[bytes, str]) -> SessionDriver[bytes, str]:
     """With session 7 and a stream to a."""
-    pursuit.begin()
+    driver.begin()
     cluster.tell("a", LEADS)
     cluster.opens.pop()[1](Opened(7, OK))
     cluster.polls.clear()
-    return pursuit
+    return driver
 
 
-def send(pursuit: SessionDriver[bytes, str], ticket: str) -> None:
+def send(driver: SessionDriver[bytes, str], ticket: str) -> None:
     """Submit a command; the stream takes it."""
-    pursuit.add(b"", ticket)
-    assert pursuit.commands.next_to_write() is not None
+    driver.add(b"", ticket)
+    assert driver.commands.next_to_write() is not None
 
 
 def test_a_node_that_leads_is_asked_for_a_session_and_then_talked_to(
-    cluster: FakeCluster, pursuit: SessionDriver[bytes, str]
+    cluster: FakeCluster, driver: SessionDriver[bytes, str]
 ) -> None:
-    pursuit.begin()
+    driver.begin()
     assert [address for address, _ in cluster.polls] == ["a", "b"]
     cluster.tell("b", NodeStatus(False, "c"))
     assert [address for address, _ in cluster.polls] == ["a", "c"]
@@ -147,10 +147,10 @@ def test_a_node_that_leads_is_asked_for_a_session_and_then_talked_to(
     assert address == "c"
     done(Opened(7, OK))
     assert [(stream.address, stream.writes) for stream in cluster.streams] == [("c", 1)]
-    pursuit.add(b"", "one")
+    driver.add(b"", "one")
     assert cluster.streams[0].writes == 2
-    assert pursuit.commands.session_id == 7
-    assert pursuit.is_conversing
+    assert driver.commands.session_id == 7
+    assert driver.is_conversing
 
 
 def test_where_a_node_once_sent_us_is_asked_the_next_time_too(
@@ -184,32 +184,32 @@ def test_of_two_searches_the_earlier_is_over(cluster: FakeCluster) -> None:
 
 
 def test_when_the_leader_is_found_nobody_else_is_asked_or_heard(
-    cluster: FakeCluster, pursuit: SessionDriver[bytes, str]
+    cluster: FakeCluster, driver: SessionDriver[bytes, str]
 ) -> None:
-    pursuit.begin()
+    driver.begin()
     cluster.tell("b", None)
     cluster.tell("a", LEADS)
     cluster.passes(1)
     assert not cluster.polls
-    pursuit.begin()
+    driver.begin()
     cluster.tell("a", LEADS)
     cluster.tell("b", LEADS)
     assert [address for address, _ in cluster.opens] == ["a", "a"]
 
 
-def test_a_session_that_is_opened_too_late_is_nobodys(cluster: FakeCluster, pursuit: SessionDriver[bytes, str]) -> None:
-    pursuit.begin()
+def test_a_session_that_is_opened_too_late_is_nobodys(cluster: FakeCluster, driver: SessionDriver[bytes, str]) -> None:
+    driver.begin()
     cluster.tell("a", LEADS)
-    pursuit.stop()
+    driver.stop()
     cluster.opens.pop()[1](Opened(7, OK))
     assert not cluster.streams
-    assert not pursuit.commands.session_id
+    assert not driver.commands.session_id
 
 
 def test_a_session_whose_number_is_taken_is_opened_again(
-    cluster: FakeCluster, pursuit: SessionDriver[bytes, str]
+    cluster: FakeCluster, driver: SessionDriver[bytes, str]
 ) -> None:
-    pursuit.begin()
+    driver.begin()
     cluster.tell("a", LEADS)
     cluster.polls.clear()
     cluster.opens.pop()[1](Opened(0, SessionStatus.ID_TAKEN))
@@ -217,13 +217,13 @@ def test_a_session_whose_number_is_taken_is_opened_again(
     cluster.passes(1.0)
     cluster.tell("b", LEADS)
     cluster.opens.pop()[1](Opened(7, OK))
-    assert pursuit.is_conversing
+    assert driver.is_conversing
 
 
 def test_a_refused_session_ends_with_the_clusters_words(
-    cluster: FakeCluster, pursuit: SessionDriver[bytes, str]
+    cluster: FakeCluster, driver: SessionDriver[bytes, str]
 ) -> None:
-    pursuit.begin()
+    driver.begin()
     cluster.tell("a", LEADS)
     cluster.opens.pop()[1](Opened(0, SessionStatus.TOO_MANY_OF_NAME, "1024 sessions are open under 'desk'"))
     ((error, _),) = cluster.errors
@@ -260,14 +260,14 @@ def test_a_session_that_has_ended_says_why(
     "answer", [CallFailure("no", may_retry=False), Opened(0, SessionStatus.MALFORMED)], ids=["refused", "by its status"]
 )
 def test_a_session_that_is_refused_is_over(
-    cluster: FakeCluster, pursuit: SessionDriver[bytes, str], answer: Opened | CallFailure
+    cluster: FakeCluster, driver: SessionDriver[bytes, str], answer: Opened | CallFailure
 ) -> None:
-    pursuit.begin()
+    driver.begin()
     cluster.tell("a", LEADS)
     cluster.opens.pop()[1](answer)
     ((error, _),) = cluster.errors
     assert isinstance(error, SessionRefusedError)
-    assert pursuit.is_over
+    assert driver.is_over
 
 
 def test_what_has_no_answer_goes_over_the_next_stream(
