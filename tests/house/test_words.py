@@ -31,7 +31,7 @@ AWKWARD = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 #: Comment lines in 100 lines of code; the numbers may only rise.
-LEAST_COMMENTS = {"raft": 7.1, "exchange": 6.0}
+LEAST_COMMENTS = {"raft": 7.7, "exchange": 6.0}
 
 
 def sources() -> list[Path]:

@@ -19,6 +19,7 @@ def committable(durable: Sequence[Index], first_of_term: Index) -> Index:
     the index of the first entry of the leader's term.
     """
     index = reached_by_majority(durable)
+    # Earlier indexes need not be tried: terms never fall within a log, so their entries are no newer.
     return index if is_of_own_term(index, first_of_term) else 0
 
 
@@ -26,6 +27,6 @@ def is_of_own_term(index: Index, first_of_term: Index) -> bool:
     """Whether the entry may be committed by counting.
 
     An entry of an earlier term can still be replaced although a majority has it (figure 8).  It is committed together
-    with the first entry of the leader's term behind it.
+    with the first entry of the leader's term after it.
     """
     return index >= first_of_term

@@ -66,12 +66,15 @@ class MatchSearch:
         if self.phase is SearchPhase.SINGLE:
             if prev < floor:
                 self.phase = SearchPhase.EXHAUSTED
+            # An append that begins at ``prev`` is checked against the entry before it, which is one place earlier.
             return max(prev, 1)
         return self._step_back(prev, floor, match, first_offered)
 
     def _step_back(self, prev: Index, floor: Index, match: Index, first_offered: Index) -> Index:
+        # Only the first refusal is noted, because the second pass has to try every place that the first one skips.
         if self._step == 1:
             self._start = prev
+        # The steps have reached the floor without a match, so a place at which the logs agree may have been skipped.
         if prev < floor < self._start:
             self.phase = SearchPhase.SINGLE
             following = self._start
@@ -81,6 +84,7 @@ class MatchSearch:
             earliest = floor if prev >= floor else first_offered - 1
             following = max(prev + 1 - self._step, earliest, 1)
             self._step *= 2
+        # Our log has no earlier entry to offer, so only a snapshot can repair this follower.
         if prev < first_offered and match:
             self.phase = SearchPhase.EXHAUSTED
         return following

@@ -53,6 +53,7 @@ class Membership:
 
     def commit(self, index: Index) -> None:
         """Everything up to ``index`` is committed."""
+        # A committed configuration is never truncated, so those before it cannot come into force again.
         while len(self._history) > 1 and self._history[1][0] <= index:
             self._history.popleft()
 
@@ -77,6 +78,7 @@ class Membership:
 
     def knows(self, server_id: ServerId) -> bool:
         """Whether this id is a member; True for any id while this server has no configuration."""
+        # A new server cannot tell members from strangers until it has received a log or a snapshot.
         return not self.latest.servers or self.latest.get(server_id) is not None
 
     def at(self, address: str) -> ServerId:

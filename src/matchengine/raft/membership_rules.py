@@ -24,7 +24,9 @@ def check_members(configuration: Configuration) -> None:
     addresses: set[str] = set()
     for server in configuration.servers:
         _check_name("ID", server.id, ids)
+        # With two ids at one address, one process would count twice in a majority.
         _check_name("address", server.address, addresses)
+    # Without a voter nothing could be committed, not even the change that adds one.
     if not configuration.voters():
         raise ValueError("need at least one voter in configuration")
 
@@ -55,6 +57,7 @@ def changed(configuration: Configuration, change: ChangeMembership) -> Configura
         case ChangeKind.REMOVE_SERVER:
             servers = _without(configuration, change.server_id)
     result = Configuration(servers)
+    # The whole result is checked: a repeated address or the loss of the last voter does not show in the change.
     check_configuration(result)
     return result
 

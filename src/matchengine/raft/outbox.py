@@ -120,6 +120,7 @@ class Outbox:
 
     def release(self, number: int) -> None:
         """Writes up to ``number`` are durable."""
+        # Writes finish in their order, so one completion stands for all earlier ones.
         for due in [n for n in self._held if n <= number]:
             for held in self._held.pop(due):
                 self._emit(held.message)

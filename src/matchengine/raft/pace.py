@@ -123,6 +123,7 @@ class Pace:
         """Forget what was measured long ago."""
         if now >= self._until:
             self._until = now + self._memory
+            # The last period still counts, so a delay just before its end is not forgotten at once.
             self.slowest, self._last = 0, self.slowest
             self.in_time = self._ticks.heartbeat_interval
             self._adapt("")
@@ -142,6 +143,7 @@ class Pace:
         if self._failed_elections > 1:  # one may fail by chance, if two servers stand at the same time
             # Elections may fail for days, so the exponent is bounded as well as the result.
             needed = max(needed, base << min(self._failed_elections - 1, WIDEST))
+        # Rounded up, because a timeout just below what is needed would still cause elections.
         level = min(max(-(-_STEPS * needed // base), _STEPS), _STEPS * WIDEST)
         if level != self._level:
             word = "widened" if level > self._level else "narrowed"

@@ -51,11 +51,13 @@ class ReadRounds:
         """Begin a round for all waiting reads; they may be served once ``commit`` is applied."""
         self.newest += 1
         self._rounds.append(_Round(self.newest, commit, tuple(self._waiting)))
+        # Later reads need a later round: the answers to this one may show a leadership that ended before they came.
         self._waiting.clear()
 
     def confirm(self, number: int) -> list[tuple[int, Index]]:
         """Rounds up to ``number`` are confirmed; returns their reads as (key, index)."""
         ready: list[tuple[int, Index]] = []
+        # An answer to a later request also shows that this server still led after the earlier rounds began.
         while self._rounds and self._rounds[0].number <= number:
             done = self._rounds.popleft()
             ready += [(key, done.index) for key in done.keys]

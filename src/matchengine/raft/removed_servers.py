@@ -52,6 +52,7 @@ class RemovedServers:
     def acknowledged(self, server_id: ServerId, request: AppendEntries) -> None:
         """A removed server acknowledged ``request``, so it knows the commit index in it."""
         removed = self.servers.get(server_id)
+        # A follower commits only what it holds, so the commit index in the request is not enough by itself.
         if removed is not None and min(request.leader_commit, removed.progress.match) >= removed.removal:
             del self.servers[server_id]
 

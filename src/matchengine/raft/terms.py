@@ -46,6 +46,7 @@ def follow_sender(core: Core, received: Received, request: AppendEntries | Insta
         # Another cluster may have the same terms and even the same first entries, as after a second founding.
         core.contradict(received.token, f"{core.leader_of_term} is the leader of term {core.term}")
         return False
+    # A candidate gives up in its own term as well, because the sender has won it (section 5.2).
     if request.term > core.term or core.role is not Role.FOLLOWER or core.leader_id != received.sender:
         core.follow(request.term, received.sender, received.sender_address)
         core.leader_is_nameless = received.is_nameless

@@ -74,6 +74,7 @@ class Writes:
         for pending in self._pending:
             pending.upto = min(pending.upto, index - 1)
         if index <= self._handed_upto:  # otherwise the disk never got the entries
+            # A write truncates once, and the lowest index includes the other truncations.
             self._truncate_from = index if self._truncate_from is None else min(index, self._truncate_from)
             self._handed_upto = index - 1
 
@@ -124,7 +125,9 @@ class Writes:
         """The write ``number`` and all before it are durable."""
         self._finished_at = now
         while self._pending and self._pending[0].number <= number:
+            # A truncation or a reset may have lowered ``upto`` below what is durable already.
             self._log.durable = max(self._log.durable, self._pending.popleft().upto)
+        # A later write may hold a newer term or vote, and messages that claim those must still wait for it.
         if self._hard_number <= number:
             self._hard_number = 0
         if self._term_number <= number:
