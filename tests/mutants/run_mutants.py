@@ -33,7 +33,7 @@ HERE = Path(__file__).resolve().parent
 
 
 class Part(NamedTuple):
-    """``count`` mistakes in ``sources``, which ``tests`` should notice.
+    """``count`` mistakes in the files of the folder ``sources``, without its subfolders, which ``tests`` should notice.
 
     The folders and files of ``tests`` run one after another until one fails, so the first should be quick.
     """
@@ -53,6 +53,8 @@ PARTS = {
     "client": Part("src/matchengine/client", ("tests/client", "tests/service"), 30),
 }
 
+#: The tests compare the exchange with this code; nodes do not run it.
+ORACLES = "reference_*.py"
 #: A compiled kernel is left out, too: Python would prefer it to a changed source.
 LEFT_OUT = shutil.ignore_patterns(".*", "*.so", "*.egg-info", "__pycache__", "build", "dist")
 #: Tests of planted bugs expect a fault, and have one more.
@@ -82,7 +84,8 @@ class Mutant(NamedTuple):
 @cache
 def ranked(part: Part) -> list[Mutant]:
     """All mistakes that could be made in the part's sources, in their fixed order."""
-    files = [path.relative_to(ROOT) for path in sorted((ROOT / part.sources).rglob("*.py"))]
+    paths = sorted((ROOT / part.sources).glob("*.py"))
+    files = [path.relative_to(ROOT) for path in paths if not path.match(ORACLES)]
     found = [Mutant(str(file), each) for file in files for each in mistakes((ROOT / file).read_bytes())]
     return sorted(found, key=lambda mutant: mutant.mistake.rank)
 
