@@ -60,7 +60,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     ``timing`` is by default the engine's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are taken.
     ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
     without commands are heard every 30 s, so a minute is the least that is useful.
-    ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log behind a snapshot.
+    ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
     ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose program is ``engine_program`` if it is not where
     ``make engine`` leaves it.  ``feature_level`` is where a cluster that this node founds begins, by default at this
     program's newest; lower levels let older programs join.
@@ -156,7 +156,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     def _check_members(self) -> None:
         if self.bootstrap:
             raise ValueError(
-                "members: founds a cluster of them all, bootstrap one of this node alone; give one of them"
+                "members: given together with bootstrap; use members for several founders, or bootstrap for one"
             )
         if self.engine == EngineName.HASHICORP:
             raise ValueError(
@@ -210,7 +210,7 @@ def check_reachable(field: str, value: str) -> None:
     if _is_any(value.rpartition(":")[0]):
         raise ValueError(
             f"{field}: {value!r} stands for every address of a machine, so others cannot reach the node by it; "
-            "give the one by which they do, and listen on this one (option --listen)"
+            "give a reachable address, and listen on this one (option --listen)"
         )
 
 

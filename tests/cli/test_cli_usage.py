@@ -66,7 +66,7 @@ def test_a_usage_error_names_field_value_and_rule(capsys, line, words):
     ("arguments", "words"),
     [
         (["member", "add", "", "h:1"], "id: '' is empty"),
-        (["book", "ACME", "--addresses", ""], "addresses: there is none"),
+        (["book", "ACME", "--addresses", ""], "addresses: the list is empty"),
         (["replay", "a.bin", "--format", "flash", "--nodes", "0", "--expect-sha256", ""], "--expect-sha256 ''"),
     ],
 )

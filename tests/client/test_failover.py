@@ -236,7 +236,7 @@ def test_a_refused_session_ends_with_the_clusters_words(
     [
         (SessionStatus.UNKNOWN_SESSION, SessionExpiredError, "the cluster no longer knows this session"),
         (SessionStatus.EXPIRED, SessionExpiredError, "this session was idle for too long and has expired"),
-        (SessionStatus.EVICTED, SessionClosedError, "the cluster closed this session: unacknowledged answers had to"),
+        (SessionStatus.EVICTED, SessionClosedError, "the cluster closed this session: its unacknowledged answers took"),
         (SessionStatus.ENDED_BY_OPERATOR, SessionClosedError, "an operator closed this session"),
     ],
 )

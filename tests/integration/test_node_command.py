@@ -311,7 +311,7 @@ def test_the_survivor_of_a_lost_quorum_goes_on_with_the_members_in_peers_json(st
         (("node", "--id", "", "--data-dir", "d"), "id: ''"),
         (("node", "--id", "a", "--data-dir", "d", "--address", "nowhere"), "address: 'nowhere'"),
         (("node", "--id", "a", "--data-dir", "d", "--address", "h:99999"), "port '99999'"),
-        (("book", "ACME", "--addresses", ","), "addresses: there is none"),
+        (("book", "ACME", "--addresses", ","), "addresses: the list is empty"),
         (("demo", "--seconds", "0"), "--seconds 0"),
     ],
 )

@@ -103,7 +103,7 @@ def test_a_client_belongs_to_one_event_loop(play):
 def test_who_finds_no_leader_hears_why(play):
     async def scenario(cluster):
         async with cluster.make("a", Echo(), listen="") as node:
-            with pytest.raises(NoLeaderError, match="belongs to no cluster yet; found one with it, or add it to one"):
+            with pytest.raises(NoLeaderError, match="belongs to no cluster yet; bootstrap it, or add it to a cluster"):
                 await node.client(timeout_s=0.1).open()
 
     play(scenario)

@@ -252,7 +252,7 @@ def test_order_entry_is_for_nodes_of_an_exchange(tmp_path):
 @pytest.mark.parametrize(
     ("settings", "words"),
     [
-        ({"members": {"a": A}, "bootstrap": True}, "members: .*give one of them"),
+        ({"members": {"a": A}, "bootstrap": True}, "members: given together with bootstrap"),
         ({"members": {"b": B}}, "members: .* does not have this node, 'a' at"),
         ({"members": {"a": B}}, "members: .* does not have this node"),
         ({"members": {"a": A, "b": A}}, "two nodes at one address"),

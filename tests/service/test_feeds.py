@@ -348,7 +348,7 @@ async def test_a_gap_is_told(market):
         exchange.send(order(99, Side.BUY, 5, 10_000))
         for stream in (reader.trades("ACME", after=1), reader.reports(after=1)):
             async with aclosing(stream) as told:
-                with pytest.raises(GapError, match="those behind sequence 1 are no longer known"):
+                with pytest.raises(GapError, match="those after sequence 1 are no longer known"):
                     await take(told, 1)
 
 

@@ -42,7 +42,7 @@ async def test_every_node_logs_which_session_ended_and_why(node, caplog):
     evicted, ended = caplog.records
     assert (evicted.levelname, ended.levelname) == ("WARNING", "INFO")
     assert evicted.message.startswith("session 12 of client 'c7' was closed at entry ")
-    assert "the answers that its client has not acknowledged had to make room; it held " in evicted.message
+    assert "its unacknowledged answers took too much memory; it held " in evicted.message
     assert ended.message.endswith("an operator closed it; it held 0 bytes of answers")
 
 

@@ -39,7 +39,7 @@ def test_bytes_are_taken_as_they_are():
         (["h:1", "dance"], "unknown command 'dance'\n"),
         (["h:1", "remove_server", "n", "-1"], "previous_index: '-1' is not a whole number from 0 to 1844674407370955"),
         (["h:1", "remove_server", "n", str(2**64)], "previous_index: '18446744073709551616' is not a whole number"),
-        (["multi:///", "state"], "addresses: there is none"),
+        (["multi:///", "state"], "addresses: the list is empty"),
         (["--leader", "multi:///nowhere", "state"], "addresses: 'nowhere' is not of the form host:port"),
     ],
 )

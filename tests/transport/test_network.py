@@ -92,7 +92,7 @@ async def test_the_answer_of_another_server_at_the_address_is_none(world, reques
         for _ in range(2):
             assert await w.send(Server("n2", there.address), request_) == "unanswered"
         assert await w.send(there, request_) != "unanswered"
-    told = f"an answer from {there.address} counts for nothing: rpc_header.id: 'n3' has answered at the address of 'n2'"
+    told = f"an answer from {there.address} is ignored: rpc_header.id: 'n3' has answered at the address of 'n2'"
     # Once: an operator may have added it under a wrong id, and nothing else would say.
     assert caplog.messages.count(told) == 1
 

@@ -27,7 +27,7 @@ app = App(
 
 @app.command
 def grant(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:
-    """Let a trader act for accounts, beside those that it has.
+    """Let a trader act for more accounts.
 
     Example: `matchengine access grant alice 7 100-199`
 
@@ -50,7 +50,7 @@ def revoke(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRES
     Example: `matchengine access revoke alice 100-149`, or `matchengine access revoke alice all`
 
     Its open orders stay; `matchengine cancel-all --account ACCOUNT` cancels them. With `--after 0` this revokes a
-    cancellation that the trader has asked for, and that would meet the orders of the next one.
+    cancellation that the trader has asked for, which would otherwise cancel the orders of the next trader.
 
     Parameters
     ----------

@@ -61,7 +61,7 @@ def set_(
     max_order_amount
         Price times quantity of one order.
     max_position
-        What may be bought more than sold, or the other way round. Trades only count if the instrument books
+        The largest position, long or short. Trades only count if the instrument books
         positions (`matchengine instrument set ACME --positions`).
 
     """
@@ -100,7 +100,7 @@ def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: 
 
     Example: `matchengine account show 7`
 
-    Behind `at` are the average prices. Cash is what the account has received less what it has paid, with the fees.
+    The average prices follow `at`. Cash is what the account has received less what it has paid, with the fees.
 
     Parameters
     ----------

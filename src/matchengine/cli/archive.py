@@ -94,6 +94,6 @@ def _print(progress: ArchiveProgress, *, json: bool) -> None:
         print(json_line(progress), flush=True)
     elif progress.missing:
         begin = progress.sequence - progress.missing
-        complain(f"{what}: the nodes have forgotten what came behind sequence {begin} up to {progress.sequence}")
+        complain(f"{what}: the nodes have forgotten what came after sequence {begin} up to {progress.sequence}")
     else:
         print(f"{what}: {progress.rows:,} rows into {progress.file}", flush=True)

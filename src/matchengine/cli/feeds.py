@@ -132,7 +132,7 @@ def trades(
     symbol
         The instrument.
     after
-        Begin with the trades behind this sequence, as far as the nodes remember; 0 for all. The default is to begin
+        Begin with the trades after this sequence, as far as the nodes remember; 0 for all. The default is to begin
         now.
 
     """
@@ -274,7 +274,7 @@ def parties(
 
     Example: `matchengine parties 17`
 
-    Exit code 1 if the nodes do not know the trade, or no longer.
+    Exit code 1 if the trade does not exist, or the nodes have forgotten it.
 
     Parameters
     ----------
@@ -294,5 +294,5 @@ def parties(
         for report in found.reports:
             print(f"account {report.account}: {execution_line(report)}")
     else:
-        complain(f"trade {trade_id} is not known to the nodes, or no longer")
+        complain(f"trade {trade_id} does not exist, or the nodes have forgotten it")
     return Exit.OK if found.reports else Exit.FAILED

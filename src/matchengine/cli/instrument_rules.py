@@ -119,15 +119,15 @@ def set_(
     top_order
         Before an order is shared, it trades with the one that has made the best price.
     price_digits
-        Let steps grow with the price: counted in ticks, it has at most so many digits before its zeros.
+        Let steps grow with the price: counted in ticks, it has at most this many significant digits.
     price_steps
         Or by a table, such as `0:0.01 10:0.05`: steps of 0.01 for prices up to 10, and of 0.05 from there on.
     reprice_post_only
-        Give a post-only order that would trade the next price at which it does not, and do not reject it.
+        Instead of rejecting a post-only order that would trade, move it to the nearest price at which it does not.
     refresh_seed
         Let icebergs that have traded show parts of different sizes. Any number above 0 will do; it is never shown.
     anonymous
-        Do not show those who trade to each other.
+        Hide the parties of a trade from each other.
     continuous_at
         When continuous trading begins every day, such as 09:30.
     pre_open_at

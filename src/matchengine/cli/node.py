@@ -100,29 +100,29 @@ def node(
     insecure
         Listen beyond the loopback interface without `--tls`: anyone who can reach the node can trade.
     connections
-        Most connections of clients and other nodes. Beyond it, those that have sent the least are ended.
+        Maximum number of connections. Beyond it, those that have sent the least are ended.
     client_orders
-        Most orders per second from one client, so that it does not slow down the others; 0 for no limit.
+        Maximum orders per second from one client, so that it does not slow down the others; 0 for no limit.
     feed_memory
-        MiB of recent reports and trades that the node remembers, so that clients can go on behind an interruption.
+        MiB of recent reports and trades that the node remembers, so that clients can resume after an interruption.
     feed_batches
-        Most batches of orders that the node remembers for the same purpose, however small they are.
+        Maximum number of batches that the node remembers for the same purpose, however small they are.
     client_calls
-        Most gRPC calls per second of one client; 0 for no limit.
+        Maximum gRPC calls per second of one client; 0 for no limit.
     client_open_calls
-        Most gRPC calls of one client that are under way, streams included; 0 for no limit.
+        Maximum number of gRPC calls of one client that are under way, streams included; 0 for no limit.
     client_memory
         MiB that the requests of one client may take while they have no answer; 0 for no limit.
     client_sessions
-        Most open sessions of one certificate; 0 for no limit.
+        Maximum number of open sessions of one certificate; 0 for no limit.
     client_subscriptions
-        Most books, trades and accounts that one client follows; 0 for no limit.
+        Maximum number of books, trades and accounts that one client follows; 0 for no limit.
     subscriptions
         The same for all clients together; 0 for no limit.
     request_memory
         MiB that the requests of all clients may take while they have no answer; 0 for no limit.
     trailing_entries
-        Entries that stay in the log behind a snapshot, so that a node that was away needs no snapshot.
+        Entries that stay in the log after a snapshot, so that a node that was away needs no snapshot.
     until_eof
         Also stop when standard input ends, so that nodes stop with the program that started them.
     log

@@ -102,16 +102,15 @@ def submit(
     trail
         Let the stop price follow the last trade at this distance, such as `0.50` or `1.5%`.
     peg
-        Take the best price of the own side, of the other side, or the middle between them; `price` is the
-        furthest one then.
+        Take the best price of the order's side, of the other side, or the midpoint; `price` is then the limit.
     offset
         Add this to the pegged price, such as `-0.05`.
     floating
         Let the price follow the book. Others do not see the order then, and it cannot be `post_only`.
     display
-        Show only so much of the order at a time.
+        Show only this quantity at a time.
     min
-        Cancel the order unless so much trades at once.
+        Cancel the order unless this quantity trades at once.
     post_only
         Reject the order if it would trade at once.
     partner

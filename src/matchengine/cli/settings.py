@@ -1,7 +1,7 @@
 """Options of a command from a file and from the environment as well.
 
 The options of the command's function are the only schema: a key of the file is the name of an option, and so is a
-variable behind its prefix.  The command line comes first, then the environment, then the file.
+variable after its prefix.  The command line comes first, then the environment, then the file.
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ def web(
     address
         host:port to listen at.
     quote
-        The asset in which instruments are priced whose symbols do not name one, as `ACME` does.
+        The quote asset of instruments whose symbols do not name one, such as `ACME`.
     https
         Folder with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure

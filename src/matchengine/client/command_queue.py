@@ -159,7 +159,7 @@ _ENDINGS: Final[dict[SessionStatus, tuple[type[MatchEngineError], str]]] = {
     ),
     SessionStatus.EVICTED: (
         SessionClosedError,
-        f"the cluster closed this session: unacknowledged answers had to make room for others'; {_OPEN_OUTCOME}",
+        f"the cluster closed this session: its unacknowledged answers took too much memory; {_OPEN_OUTCOME}",
     ),
     SessionStatus.ENDED_BY_OPERATOR: (SessionClosedError, f"an operator closed this session; {_OPEN_OUTCOME}"),
 }

@@ -242,7 +242,7 @@ class ExchangeReader:
     def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
         """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
 
-        They begin behind the sequence ``after``, or now.  GapError if a node cannot go on there, because that is too
+        They begin after the sequence in ``after``, or now.  GapError if a node cannot go on there, because that is too
         long ago.
         """
         return trades(self._nodes, symbol, after)
@@ -252,9 +252,9 @@ class ExchangeReader:
         return reports(self._nodes, self.account, after)
 
     def trade_batches(self, symbol: str, *, after: int = 0) -> AsyncGenerator[pb.TradesResponse]:
-        """The trades behind ``after`` as the nodes send them, each response with the sequence that it leads to.
+        """The trades after the sequence in ``after`` as the nodes send them; each response has its last sequence.
 
-        What the nodes have forgotten is left out; the response behind it has ``gap``.
+        What the nodes have forgotten is left out; the response after it has ``gap``.
         """
         return trade_batches(self._nodes, symbol, after)
 
@@ -272,7 +272,7 @@ class ExchangeReader:
     def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
         """As :meth:`instrument_status`, again after each change, and every few seconds.
 
-        ``phase_changes`` has each phase once that has begun behind the ``sequence`` that is given as ``after``, by
+        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
         default from now on.  ``gap`` is set if no node knows all of them.
         """
         return statuses(self._nodes, symbol, after)
@@ -646,7 +646,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set_grants(trader, accounts, revoke=False)
 
     async def revoke(self, trader: str, accounts: Iterable[AccountRange] = ((0, LAST_ACCOUNT),)) -> None:
-        """Take accounts from a trader, by default all of them; orders behind this one are refused on every node."""
+        """Take accounts from a trader, by default all of them; orders after this one are refused on every node."""
         await self._set_grants(trader, accounts, revoke=True)
 
     async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:

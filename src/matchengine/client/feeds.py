@@ -17,7 +17,7 @@ from matchengine.errors import GapError, NoLeaderError, RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
-#: Opens a stream (a grpc.aio.UnaryStreamCall) that begins behind a sequence, or now for None.
+#: Opens a stream (a grpc.aio.UnaryStreamCall) that begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[FeedsStub, int | None], Any]
 
 T = TypeVar("T")
@@ -40,7 +40,7 @@ class FeedNodes:
     async def stream(
         self, open_stream: StreamOpener, after: Callable[[], int | None], leader: Callable[[], str] = lambda: ""
     ) -> AsyncGenerator[Any]:
-        """All responses; whenever the stream ends, another node goes on behind ``after()``.
+        """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
         A node that has started again has forgotten the past.  Its gap counts only if the others have one, too, or do
@@ -118,7 +118,7 @@ async def _next(call: Any) -> Any:
 
 
 async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.TradesResponse]:
-    """Each trade once, with the sequences; behind a gap (``gap``) come the trades that are known."""
+    """Each trade once, with the sequences; after a gap (``gap``) come the trades that are known."""
     last_id = 0
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
@@ -250,4 +250,4 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
 
 def _require_no_gap(response: pb.TradesResponse | pb.ReportsResponse, what: str, after: int | None) -> None:
     if response.gap:
-        raise GapError(f"{what}: those behind sequence {after} are no longer known; begin again without it")
+        raise GapError(f"{what}: those after sequence {after} are no longer known; begin again without it")

@@ -37,7 +37,7 @@ def parse_addresses(addresses: str | Sequence[str]) -> tuple[str, ...]:
     given = _without_scheme(addresses).split(",") if isinstance(addresses, str) else addresses
     cleaned = tuple(dict.fromkeys(address.strip() for address in given if address.strip()))
     if not cleaned:
-        raise ValueError("addresses: there is none; a client needs at least one host:port")
+        raise ValueError("addresses: the list is empty; a client needs at least one host:port")
     for address in cleaned:
         check_address("addresses", address)
     return cleaned
@@ -91,7 +91,7 @@ async def _describe(address: str, channels: Channels) -> str:
     except grpc.aio.AioRpcError:
         return await channels.explain_silence(address) or f"{address} does not answer"
     if not status.last_index:
-        return f"{address} belongs to no cluster yet; found one with it, or add it to one"
+        return f"{address} belongs to no cluster yet; bootstrap it, or add it to a cluster"
     return f"{address} is a {status.role} and knows {status.leader_address or 'no leader'}"
 
 

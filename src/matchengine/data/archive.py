@@ -64,7 +64,7 @@ class ArchivedFeed(ABC):
 
     @abstractmethod
     def follow(self, after: int) -> AsyncGenerator[FeedRows]:
-        """What comes behind a sequence, and at least every few seconds a piece without rows."""
+        """What comes after a sequence, and at least every few seconds a piece without rows."""
 
 
 async def _end_of_book(reader: ExchangeReader, symbol: str) -> int | None:

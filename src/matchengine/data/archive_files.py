@@ -31,9 +31,9 @@ _MOST_BYTES: Final = 2**31
 
 
 class ArchivedSpan(msgspec.Struct, frozen=True):
-    """Part of a feed: what came behind the sequence ``after`` until ``sequence``.  ``last_id`` is that of the last row.
+    """Part of a feed: the sequences above ``after``, up to ``sequence``.  ``last_id`` is that of the last row.
 
-    There may be rows behind ``sequence`` as well, up to ``last_id``.
+    There may be rows after ``sequence`` as well, up to ``last_id``.
     """
 
     after: int = 0
@@ -81,7 +81,7 @@ class ArchiveFiles:
         return int(new.num_rows)
 
     def skip(self, sequence: int) -> None:
-        """Go on behind a sequence, because what comes before is lost.  The next rows begin a new file."""
+        """Go on after a sequence, because what comes before is lost.  The next rows begin a new file."""
         self.span = ArchivedSpan(sequence, sequence, self.span.last_id)
         self._is_behind_gap = True
 

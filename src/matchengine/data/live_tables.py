@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:
     """The trades of an instrument until now, the oldest first.
 
-    They begin behind the sequence ``after``, as far as the nodes remember.  ``matchengine archive`` keeps all of them.
+    They begin after the sequence in ``after``, as far as the nodes remember.  ``matchengine archive`` keeps all.
     """
     now = reader.depth(symbol, 1).sequence
     tables = [trade_table([])]

@@ -13,7 +13,7 @@ import pyarrow as pa
 
 from matchengine.v1 import exchange_pb2 as pb
 
-#: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 behind it.
+#: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 after it.
 DIGITS: Final = 38
 _TIME: Final = pa.timestamp("ns", "UTC")
 _ACTIONS: Final = {

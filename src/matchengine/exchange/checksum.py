@@ -27,7 +27,7 @@ def book_checksum(asks: Iterable[tuple[str, str]], bids: Iterable[tuple[str, str
 def queue_checksum(asks: Iterable[tuple[str, str]], bids: Iterable[tuple[str, str]]) -> int:
     """The same of the orders at the best levels, in the order in which they trade, so that it proves their places.
 
-    Orders behind those that count may follow.  Kraken publishes its books by order in this way (guide "Spot WebSockets
+    Orders after those that count may follow.  Kraken publishes its books by order in this way (guide "Spot WebSockets
     v2: Level3 Checksum").
     """
     return book_checksum(_that_count(asks), _that_count(bids))

@@ -82,7 +82,7 @@ class ClientIds:
             for account, text in _split(block):
                 key = (account, _number(text or b""))
                 if text is None or key in ids._texts:
-                    raise ValueError(f"snapshot: account {account} has a client id that cannot be, or has it twice")
+                    raise ValueError(f"snapshot: account {account} has an invalid or repeated client id")
                 ids._texts.add(key, text)
         return ids
 

@@ -106,7 +106,7 @@ def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...
     units = int(whole + fraction.ljust(decimals, "0"))
     if not units:
         return 0, zero
-    # Behind the check for zero, because -0 is zero.
+    # After the check for zero, because -0 is zero.
     if text[0] == "-":
         return 0, negative
     steps, rest = divmod(units, step)
@@ -116,7 +116,7 @@ def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...
 
 
 def _split(text: str) -> tuple[str, str] | None:
-    """The digits before the point, and those behind it without trailing zeros; None if malformed."""
+    """The digits before the point, and those after it without trailing zeros; None if malformed."""
     if not text.isascii():  # isdigit() alone would accept digits of other scripts
         return None
     whole, point, fraction = text.removeprefix("-").partition(".")

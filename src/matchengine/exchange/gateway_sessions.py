@@ -83,7 +83,7 @@ def read_answer(answer: bytes) -> list[GatewaySession]:
 
 
 def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
-    """What stands behind the command records of a batch of kind 7."""
+    """What comes after the command records of a batch of kind 7."""
     parts = [_RECORDS.pack(first, count) + _pack_change(change) for first, count, change in changes]
     return _COUNT.pack(len(parts)) + b"".join(parts)
 
@@ -184,7 +184,7 @@ def read_sessions(take: Callable[[int], bytes]) -> GatewaySessions:
 
 
 def _read_change(data: bytes, at: int) -> tuple[SessionChange, int]:
-    """The change at a place, and the place behind it; ValueError if there is none."""
+    """The change at a place, and the place after it; ValueError if there is none."""
     if len(data) - at < _HEAD.size:
         raise ValueError("it is cut off")
     action, length = _HEAD.unpack_from(data, at)
@@ -199,7 +199,7 @@ def _read_change(data: bytes, at: int) -> tuple[SessionChange, int]:
 
 
 def _read_changes(data: bytes, at: int, count: int) -> tuple[list[SessionChange], int]:
-    """So many changes, and the place behind them; ValueError if there are fewer."""
+    """So many changes, and the place after them; ValueError if there are fewer."""
     changes: list[SessionChange] = []
     for _ in range(count):
         change, at = _read_change(data, at)
@@ -208,7 +208,7 @@ def _read_changes(data: bytes, at: int, count: int) -> tuple[list[SessionChange]
 
 
 def split_session_orders(batch: bytes, count: int) -> tuple[bytes, list[OrderedChange], bytes]:
-    """The ``count`` command records of a batch of kind 7, the changes behind them, and the texts behind those.
+    """The ``count`` command records of a batch of kind 7, the changes after them, and the texts after those.
 
     Raises ValueError for a malformed batch.
     """

@@ -32,7 +32,7 @@ MAX_SPLIT_RANGES: Final = 2 * MAX_RANGES
 _HEAD: Final = Struct("<BB")
 _RANGE: Final = Struct("<II")
 _COUNT: Final = Struct("<I")
-#: Where a command has its account, and ``invalid`` behind it, in words of four bytes.
+#: Where a command has its account, and ``invalid`` after it, in words of four bytes.
 _ACCOUNT_WORD: Final = 2
 _WORD: Final = Struct("<I")
 

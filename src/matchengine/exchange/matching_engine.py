@@ -245,7 +245,7 @@ class MatchingEngine(BaseEngine):
         _load_orders(kernel, reader, are_stops=False)
         if reader.level:
             _load_orders(kernel, reader, are_stops=True)
-            # Behind all orders, which these name by their ids.
+            # After all orders, which these name by their ids.
             for block in reader.endings():
                 kernel.load_endings(block)
         if reader.level > 1:

@@ -258,7 +258,7 @@ class ExchangeSnapshotReader:
             yield sequence, last_price
 
     def accounts(self) -> Iterator[bytes]:
-        """The records of the accounts; comes behind :meth:`books` and must be exhausted."""
+        """The records of the accounts; comes after :meth:`books` and must be exhausted."""
         (missing,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         while missing:
             count = min(missing, _ACCOUNTS_PER_BLOCK)
@@ -266,7 +266,7 @@ class ExchangeSnapshotReader:
             missing -= count
 
     def rules(self) -> bytes:
-        """The records of all rules; comes behind :meth:`accounts`, only from level 2 on."""
+        """The records of all rules; comes after :meth:`accounts`, only from level 2 on."""
         (count,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         # Before anything is read: a damaged count must not ask for gigabytes.
         if count > self._instruments * _MOST_RULES:
@@ -274,21 +274,21 @@ class ExchangeSnapshotReader:
         return self._reader.take(count * RULE.size)
 
     def timers(self) -> bytes:
-        """The records of all timers; comes behind :meth:`rules`."""
+        """The records of all timers; comes after :meth:`rules`."""
         (count,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         if count > MAX_ACCOUNTS:
             raise ValueError(f"snapshot: {count} timers are more than {MAX_ACCOUNTS}")
         return self._reader.take(count * ACCOUNT.size)
 
     def limits(self) -> bytes:
-        """The records of all limits; comes behind :meth:`timers`."""
+        """The records of all limits; comes after :meth:`timers`."""
         (count,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         if count > MAX_ACCOUNTS * _MOST_LIMITS:
             raise ValueError(f"snapshot: {count} limits are too many")
         return self._reader.take(count * LIMIT.size)
 
     def positions(self) -> Iterator[tuple[tuple[int, ...], list[int]]]:
-        """((account, instrument, three limits), five sums) of all positions; comes behind :meth:`limits`."""
+        """((account, instrument, three limits), five sums) of all positions; comes after :meth:`limits`."""
         (count,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         # One at a time, so that a damaged count finds the end of the snapshot, and takes no memory before.
         for _ in range(count):
@@ -300,29 +300,29 @@ class ExchangeSnapshotReader:
             )
 
     def client_ids(self) -> Iterator[bytes]:
-        """The records of all client ids that are texts; comes behind :meth:`positions`, and must be exhausted."""
+        """The records of all client ids that are texts; comes after :meth:`positions`, and must be exhausted."""
         return read_blocks(self._reader.take)
 
     def grants(self) -> Grants:
-        """Which accounts traders may act for; comes behind :meth:`client_ids`."""
+        """Which accounts traders may act for; comes after :meth:`client_ids`."""
         return read_grants(self._reader.take, self.level)
 
     def steps(self) -> bytes:
-        """The records of all steps of prices; comes behind :meth:`grants`, only from level 3 on."""
+        """The records of all steps of prices; comes after :meth:`grants`, only from level 3 on."""
         (count,) = _COUNT.unpack(self._reader.take(_COUNT.size))
         if count > self._instruments * MAX_RANGES:
             raise ValueError(f"snapshot: {count} steps of prices are too many for {self._instruments} instruments")
         return self._reader.take(count * STEP.size)
 
     def turn(self) -> int:
-        """How many turns unseen orders have had; comes behind :meth:`steps`."""
+        """How many turns unseen orders have had; comes after :meth:`steps`."""
         (last_turn,) = _TURN.unpack(self._reader.take(_TURN.size))
         if last_turn < 0:
             raise ValueError(f"snapshot: unseen orders cannot have had {last_turn} turns")
         return int(last_turn)
 
     def unseen(self) -> Iterator[bytes]:
-        """The records of every block of unseen orders; comes behind :meth:`turn`, and must be exhausted."""
+        """The records of every block of unseen orders; comes after :meth:`turn`, and must be exhausted."""
         for count, _ in self._counts():
             yield self._reader.take(count * UNSEEN.size)
 

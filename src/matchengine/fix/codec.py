@@ -1,7 +1,7 @@
 """FIX messages as bytes: ``8=FIX.4.4|9=length|35=type|...|10=checksum|``, where ``|`` stands for the byte 1.
 
 Rules of this file.  A message whose length, checksum or first three fields are wrong is garbled, and skipped without an
-answer: its sender learns of it by the gap in the numbers.  What is skipped ends at the next checksum field behind the
+answer: its sender learns of it by the gap in the numbers.  What is skipped ends at the next checksum field after the
 claimed length, because a wrong length says nothing about where the next message begins.  The decoder never keeps more
 than one message of the largest size.
 """
@@ -115,14 +115,14 @@ class Decoder:
         return checksum.end()
 
     def _next_head(self, data: bytes, start: int) -> int:
-        """Where the next message may begin behind ``start``."""
+        """Where the next message may begin after ``start``."""
         self.garbled += 1
         found = data.find(_BEGINNING, start + 1)
         # The end of the data may be the first part of a beginning.
         return found if found >= 0 else max(start + 1, len(data) - len(_BEGINNING) + 1)
 
     def _behind_checksum(self, data: bytes, start: int) -> int:
-        """The end of the first checksum field behind ``start``, or of what can be dropped until that comes."""
+        """The end of the first checksum field after ``start``, or of what can be dropped until that comes."""
         checksum = _LATER_CHECKSUM.search(data, start)
         self._is_skipping = checksum is None
         return checksum.end() if checksum else max(start, len(data) - _CHECKSUM_BYTES)

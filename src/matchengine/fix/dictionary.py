@@ -188,7 +188,7 @@ class Dictionary:
         return None
 
     def _end_of_group(self, fields: Sequence[tuple[int, str]], start: int, group: Group) -> int | Problem:
-        """The position behind the entries of a group, which begin at ``start``, behind their count."""
+        """The position after the entries of a group, which begin at ``start``, after their count."""
         count_tag, count = fields[start - 1]
         found = 0
         position = start

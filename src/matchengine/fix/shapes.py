@@ -1,6 +1,6 @@
 """Reads the messages of a client by the shapes of earlier ones, which nearly all of them have.
 
-Rules of this file.  A shape is a type and the tags behind it, in their order.  One regular expression reads and checks
+Rules of this file.  A shape is a type and the tags after it, in their order.  One regular expression reads and checks
 a whole message, in a quarter of the time that it takes to look at each field.  It accepts only what the dictionary
 accepts.  Everything else is read field by field, so a shape never decides what is wrong with a message.
 """

@@ -1,7 +1,7 @@
 """Trades for the account of one FIX session, as long as this gateway has it.
 
 Rules of this file.  The messages of a client are executed in their order: those that have come while the exchange was
-executing others go to it together.  With them goes the number behind the last one.  The exchange stores it and executes
+executing others go to it together.  With them goes the number after the last one.  The exchange stores it and executes
 the messages, or refuses both because another gateway has the session now.  Orders and other changes of the numbers wait
 for each other, so none is overtaken by an older one.  They do not wait for answers, which may take much longer.
 """
@@ -262,7 +262,7 @@ class FixTrader:
     async def _begin_again(self) -> None:
         """Tell how the open orders are now, because no node remembers what has happened to them."""
         where = {"client": self.session.peer_id, "position": self._last_report}
-        logger.warning("%(client)s: reports behind %(position)s are no longer known", where)
+        logger.warning("%(client)s: reports after %(position)s are no longer known", where)
         self._reports.forget()
         self._last_report = await self._reader.last_report()
         for order in await self._reader.open_orders():

@@ -45,7 +45,7 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
         core.respond(token, AppendEntriesResponse(core.term, last, False, True))
         return
     conflict = _first_conflict(core, request)
-    #: Up to here the request proves that our log will be the leader's; behind it may stand an older leader's entries.
+    #: Up to here the request proves that our log will be the leader's; later entries may be an older leader's.
     proven = request.prev_log_index + len(request.entries)
     if conflict and conflict <= log.commit:
         # Leader completeness (section 5.4) rules this out.  It takes a server that lost its disk, or a false majority.
@@ -67,7 +67,7 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
         if fresh and index >= fresh[0].index:
             core.membership.append(index, configuration)
     core.hear()
-    # Behind ``proven`` our log may still hold entries of an older leader, which must not be committed.
+    # After ``proven`` our log may still hold entries of an older leader, which must not be committed.
     advance_commit(core, min(request.leader_commit, proven))
     core.respond(token, AppendEntriesResponse(core.term, last, True), proven)
 

@@ -3,7 +3,7 @@
     step                                                          by
     1. the call is accepted, and its bytes are received           receive, then Ready.receive
     2. the bytes are durable; all checks are repeated             received
-    3. the log is reset to begin behind the snapshot              _install, then Ready.write
+    3. the log is reset to begin after the snapshot              _install, then Ready.write
     4. the state machine is restored                              Ready.restore, then settle
     5. the call is answered                                       settle
 

@@ -1,6 +1,6 @@
 """One term of leadership: appending, replicating, committing, and stepping down in time.
 
-Rules of this file.  An entry is committed when a majority of the voters holds it durably and it, or one behind it, is
+Rules of this file.  An entry is committed when a majority of the voters holds it durably and it, or one after it, is
 of this term (section 5.4.2).  The leader counts itself only for what its own disk holds.  The object is made on winning
 an election and dropped on losing the role, together with everything that waits in it.
 """
@@ -273,7 +273,7 @@ class Leadership:
         was_probe = request is progress.outstanding
         if response.success:
             # The match is what was sent, not response.last_log: that is the last index from before the append, and what
-            # lies behind the request may conflict with our log.
+            # lies after the request may conflict with our log.
             # Only voters can commit anything.  Counting after the answers of 16 non-voters cost more than the entries.
             if progress.matched(request.prev_log_index + len(request.entries), request) and progress.is_voter:
                 self._advance_commit()
@@ -433,7 +433,7 @@ class Leadership:
             return
         if self._leave_by is None:
             self._leave_by = core.now + core.pace.election_timeout
-        # Entries behind its removal are still under way.  Once they are committed, a follower has the whole log and can
+        # Entries after its removal are still under way.  Once they are committed, a follower has the whole log and can
         # succeed at once.  But clients wait meanwhile, so there is a limit.
         if log.applied == log.last_index or core.now >= self._leave_by:
             self._name_successor()
@@ -466,7 +466,7 @@ class Leadership:
 
     def flush(self) -> None:
         """Send everything that is due since the last call."""
-        # Reads first: the appends behind them carry the number of their round, and confirm it as well.
+        # Reads first: the appends after them carry the number of their round, and confirm it as well.
         if self._can_begin_reads:
             self._begin_reads()
         for progress in chain(self.peers.values(), self._removed.all()):

@@ -22,7 +22,7 @@ APPLY_BATCHES = 4
 
 
 class RaftLog:
-    """Entries from ``first_index`` to ``last_index`` behind the newest snapshot."""
+    """Entries from ``first_index`` to ``last_index`` after the newest snapshot."""
 
     __slots__ = (
         "_base",
@@ -97,7 +97,7 @@ class RaftLog:
         return self.first_index + (self._base_term is None)
 
     def term(self, index: Index) -> Term | None:
-        """The term at ``index``; None if it is compacted away or behind the end."""
+        """The term at ``index``; None if it is compacted away or after the end."""
         at = index - self._base - 1
         if 0 <= at < len(self._entries):
             return self._entries[at].term
@@ -138,7 +138,7 @@ class RaftLog:
         return tuple(chosen)
 
     def size(self, after: Index, upto: Index) -> int:
-        """Payload bytes of the entries behind ``after`` up to ``upto``, as far as the log holds them."""
+        """Payload bytes of the entries after ``after`` up to ``upto``, as far as the log holds them."""
         base = self._base
         return self._sums[min(upto, self.last_index) - base] - self._sums[max(after - base, 0)] if upto > base else 0
 
@@ -228,7 +228,7 @@ class RaftLog:
         return (
             self.handed < self.commit
             # A majority may have committed an entry before our own disk holds it.  Applying it then would let a
-            # snapshot end behind our log.
+            # snapshot end after our log.
             and self.handed < self.durable
             and len(self._unapplied) < APPLY_BATCHES
             and not self.restoring

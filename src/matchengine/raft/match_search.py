@@ -5,7 +5,7 @@ until it does.  The follower's last index, which it sends along, is only a hint;
 tries earlier places by itself.
 
     phase      the follower refuses the append after ``prev``              phase        next append begins
-    any        its log ends before ``prev``                                the same     behind its last entry
+    any        its log ends before ``prev``                                the same     after its last entry
     DOUBLING   ``prev`` is not below ``floor``                             DOUBLING     1, 2, 4, ... places earlier
     DOUBLING   ``prev`` is below ``floor``, places were skipped            SINGLE       where the search began
     DOUBLING   ``prev`` is below ``floor``, no place was skipped           DOUBLING     earlier still
@@ -14,7 +14,7 @@ tries earlier places by itself.
     SINGLE     ``prev`` is below ``floor``                                 EXHAUSTED
     any        the follower acknowledges an append or a snapshot           DOUBLING     (the search is over)
 
-``floor`` is the first place worth trying: behind what is known to match, and within the log that we still have.
+``floor`` is the first place worth trying: after what is known to match, and within the log that we still have.
 
 Why doubling: an append that begins too early costs bytes, one step at a time costs a round trip each.
 Why a second pass: a server of HashiCorp Raft that has installed a snapshot also refuses everything before its own log.

@@ -200,7 +200,7 @@ class Progress:
             return False
         self.outstanding = None
         if self.mode is Mode.REPLICATE:
-            # Everything sent behind the lost request will be refused.
+            # Everything sent after the lost request will be refused.
             self.next = self.match + 1
         self.mode = Mode.PROBE
         self.sent_commit = 0

@@ -17,7 +17,7 @@ class Write(msgspec.Struct, frozen=True):
     hard_state: HardState | None = None
     #: Drop the whole log, which continues after this snapshot; the snapshot is durable already.
     reset: SnapshotMeta | None = None
-    #: Drop the entry at this index and all behind it.
+    #: Drop the entry at this index and all after it.
     truncate_from: Index | None = None
     entries: tuple[Entry, ...] = ()
     #: Entries up to this index are not needed any more.  Storage may keep them, as it can only remove whole segments.

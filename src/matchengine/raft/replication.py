@@ -83,7 +83,7 @@ def asks_anew(core: Core, progress: Progress, rejected: AppendEntries, *, was_pr
         progress.search.phase is _EXHAUSTED or log.term(progress.next - 1) is None  # a snapshot comes next
     ):
         # One that the follower has installed already does not help it: HashiCorp Raft keeps entries that conflict with
-        # a snapshot, and only a snapshot that ends behind its log replaces them.
+        # a snapshot, and only a snapshot that ends after its log replaces them.
         return log.snapshot.index > progress.match
     # A follower that always refuses would otherwise get the same request again and again, as fast as it answers.
     return not was_probe or progress.next <= rejected.prev_log_index
@@ -121,7 +121,7 @@ def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) 
     """Whether waiting for a newer snapshot has no end, because nothing more is committed.
 
     This happens when the others have no majority without this follower.  A server of this engine that refuses
-    everything has applied nothing behind the snapshot.  One of HashiCorp Raft may be taken back by it, but it applies
+    everything has applied nothing after the snapshot.  One of HashiCorp Raft may be taken back by it, but it applies
     what follows again, while without the snapshot the cluster would stand still.
     """
     return core.log.commit <= snapshot.index and progress.failures >= _ATTEMPTS_BEFORE_OLDER_SNAPSHOT

@@ -79,7 +79,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: What may wait for the state machine before no more is accepted from a leader.
     max_unapplied_entries: int = 64 * 1024
     max_unapplied_bytes: int = 64 * 1024 * 1024
-    #: What stays in the log behind a snapshot for followers that lag a little.
+    #: What stays in the log after a snapshot for followers that lag a little.
     trailing_entries: int = 10240
     trailing_bytes: int = 8 * 1024 * 1024
     #: The same for a follower that is catching up; it has to outlast the time that a snapshot takes to be installed.
@@ -94,7 +94,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in Timing.__struct_fields__[1:]:
             _check_at_least(1, f"timing.{name}", getattr(t, name))
         for name in self.__struct_fields__[3:]:
-            # Nothing has to stay behind a snapshot.  Any other bound of 0 would let nothing through.
+            # Nothing has to stay after a snapshot.  Any other bound of 0 would let nothing through.
             _check_at_least(0 if "trailing" in name else 1, name, getattr(self, name))
         # With longer ticks, half a heartbeat timeout may be 0 ticks.  Then the commit index would always be due again.
         if t.tick_ms > t.heartbeat_interval_ms:

@@ -526,7 +526,7 @@ def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
     if not configuration.servers and config.members:
         return ""  # the engine has said which cluster it waits for
     if not configuration.servers:
-        found = "found a cluster with bootstrap or members, or have one add it"
+        found = "start it with bootstrap or members, or add it to a cluster"
         return f"belongs to no cluster yet: {found} with `matchengine member add {config.id} {config.address}`"
     server = configuration.get(config.id)
     if server is None:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _WHY: Final = {
-    EndReason.EVICTED: "the answers that its client has not acknowledged had to make room",
+    EndReason.EVICTED: "its unacknowledged answers took too much memory",
     EndReason.EXPIRED: "it was idle for too long",
     EndReason.ENDED_BY_OPERATOR: "an operator closed it",
 }

@@ -70,7 +70,7 @@ class FrameHeader(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def end(self) -> int:
-        """Offset behind the frame."""
+        """Offset after the frame."""
         return self.offset + self.body_bytes + FRAME_OVERHEAD_BYTES
 
 

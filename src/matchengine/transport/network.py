@@ -260,7 +260,7 @@ class _Peer:
         try:
             return decode_response(self.id, request, message)
         except WireError as error:
-            self._complain(f"an answer from {self.address} counts for nothing: {error}")
+            self._complain(f"an answer from {self.address} is ignored: {error}")
             raise
 
     def _complain(self, text: str) -> None:
