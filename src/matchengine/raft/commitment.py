@@ -19,7 +19,7 @@ def committable(durable: Sequence[Index], first_of_term: Index) -> Index:
     the index of the first entry of the leader's term.
     """
     index = reached_by_majority(durable)
-    # Earlier indexes need not be tried: terms never fall within a log, so their entries are no newer.
+    # No earlier index needs to be tried: if this entry is of an earlier term, so are all before it.
     return index if is_of_own_term(index, first_of_term) else 0
 
 
