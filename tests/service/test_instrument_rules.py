@@ -159,7 +159,9 @@ async def test_each_phase_is_told_once_however_short_it_was(trading):
         async with aclosing(reader.follow_status("ACME", after=first.sequence)) as statuses:
             assert told(await anext(statuses)) == (False, [pb.PHASE_HALTED, pb.PHASE_CONTINUOUS])
             await client.set_rules("ACME", phase=pb.PHASE_CLOSED)
-            assert told(await anext(statuses)) == (False, [pb.PHASE_CLOSED])
+            # Clients of an instrument wait together, so what wakes the first stream may repeat a status in this one.
+            news = await anext(status async for status in statuses if told(status) != (False, []))
+            assert told(news) == (False, [pb.PHASE_CLOSED])
 
 
 @pytest.mark.timeout(60)
