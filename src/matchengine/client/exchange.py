@@ -242,7 +242,7 @@ class ExchangeReader:
     def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
         """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
 
-        They begin behind the sequence ``after``, or now.  GapError if a node cannot go on there, because that is too
+        They begin after the sequence in ``after``, or now.  GapError if a node cannot go on there, because that is too
         long ago.
         """
         return trades(self._nodes, symbol, after)
@@ -252,9 +252,9 @@ class ExchangeReader:
         return reports(self._nodes, self.account, after)
 
     def trade_batches(self, symbol: str, *, after: int = 0) -> AsyncGenerator[pb.TradesResponse]:
-        """The trades behind ``after`` as the nodes send them, each response with the sequence that it leads to.
+        """The trades after the sequence in ``after`` as the nodes send them; each response has its last sequence.
 
-        What the nodes have forgotten is left out; the response behind it has ``gap``.
+        What the nodes have forgotten is left out; the response after it has ``gap``.
         """
         return trade_batches(self._nodes, symbol, after)
 
@@ -272,7 +272,7 @@ class ExchangeReader:
     def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
         """As :meth:`instrument_status`, again after each change, and every few seconds.
 
-        ``phase_changes`` has each phase once that has begun behind the ``sequence`` that is given as ``after``, by
+        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
         default from now on.  ``gap`` is set if no node knows all of them.
         """
         return statuses(self._nodes, symbol, after)
@@ -331,7 +331,7 @@ class OrderTerms(TypedDict, total=False):
     partner: int | str
 
 
-class InstrumentRules(TypedDict, total=False):
+class RuleArguments(TypedDict, total=False):
     """Rules of an instrument, as in ``InstrumentRules`` of the protocol."""
 
     phase: pb.Phase
@@ -370,7 +370,7 @@ class InstrumentRules(TypedDict, total=False):
     closed_at: int
 
 
-class AccountLimits(TypedDict, total=False):
+class LimitArguments(TypedDict, total=False):
     """Limits of an account, as in ``AccountLimits`` of the protocol."""
 
     blocked: bool
@@ -619,7 +619,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         return response
 
-    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[InstrumentRules]) -> None:
+    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
         """Set rules of an instrument; the phase begins last.  An empty text or 0 removes a rule.
 
         With ``cancel_orders``, the open orders of all accounts in the instrument are cancelled then.
@@ -631,7 +631,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if response.reason:
             raise RefusedError(f"rules of {symbol}: {response.reason}")
 
-    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[AccountLimits]) -> None:
+    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set limits of an account, in one instrument or in all; an empty text, 0 or False removes one.
 
         RefusedError for a value that is not valid.
@@ -646,7 +646,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set_grants(trader, accounts, revoke=False)
 
     async def revoke(self, trader: str, accounts: Iterable[AccountRange] = ((0, LAST_ACCOUNT),)) -> None:
-        """Take accounts from a trader, by default all of them; orders behind this one are refused on every node."""
+        """Take accounts from a trader, by default all of them; orders after this one are refused on every node."""
         await self._set_grants(trader, accounts, revoke=True)
 
     async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:
