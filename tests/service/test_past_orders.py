@@ -153,6 +153,29 @@ async def test_what_is_unknown_is_looked_for_one_after_the_other(market, monkeyp
         assert not searching
 
 
+async def test_an_order_that_comes_while_it_is_looked_for_is_not_taken_for_replaced(market, monkeypatch):
+    async with market() as (exchange, _), ExchangeReader(exchange.nodes[0].served_at) as reader:
+        search = market_data.last_report
+
+        def search_later(*arguments):
+            """As behind other searches."""
+            exchange.send(order(1, Side.SELL, 5, 10_000))
+            return search(*arguments)
+
+        monkeypatch.setattr(market_data, "last_report", search_later)
+        told = await reader.order(cl_ord_id=1)
+        assert (told.found, told.ord_status, told.known_since) == (False, "", 1)
+
+
+async def test_a_node_that_has_missed_the_end_of_an_order_leaves_it_to_another_one(market):
+    async with market() as (exchange, reader):
+        exchange.send(order(1, Side.SELL, 5, 10_000))
+        behind = exchange.nodes.pop()
+        exchange.send(order(2, Side.BUY, 5, 10_000, account=2))
+        behind.machine.inner.restore(list(exchange.nodes[0].machine.inner.snapshot()))
+        assert [(await reader.order(cl_ord_id=1)).ord_status for _ in range(2)] == ["2", "2"]
+
+
 async def test_an_order_is_remembered_by_its_earlier_name(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 5, 10_000))

@@ -17,13 +17,15 @@ if TYPE_CHECKING:
 _BATCHES: Final = 256
 
 
-def last_report(history: History, order_id: int, account: int, cl_ord_id: int) -> Generator[None, None, bytes | None]:
+def last_report(
+    history: History, order_id: int, account: int, cl_ord_id: int, end: int
+) -> Generator[None, None, bytes | None]:
     """The last report about an order, packed, by its id or, if that is 0, by its name; pauses for other work.
 
-    None if there is none in the history.
+    None if there is none in the history before the position ``end``.
     """
     name = signed(order_id, TWO_64), signed(account, TWO_32), signed(cl_ord_id, TWO_64)
-    position, searched = history.end - 1, 0
+    position, searched = end - 1, 0
     while position >= history.begin:
         for chunk, start in reversed(list(reports_of(history[position]))):
             at = find_last_report(chunk, start, *name)

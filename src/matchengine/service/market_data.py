@@ -99,10 +99,15 @@ class MarketDataService(MarketDataServicer):
         exchange = recorded_exchange_of(self._node)
         if exchange is None:
             return pb.OrderResponse(index=index)
+        history = exchange.history
+        # Only batches that lead to the state just read count.  In those from before a restore, and in those that come
+        # while this search waits for its turn, the order may be open.
+        history.forget_if_outdated()
+        end = history.end
         async with self._searching:
-            last = await paced(last_report(exchange.history, request.order_id, request.account, request.cl_ord_id))
+            last = await paced(last_report(history, request.order_id, request.account, request.cl_ord_id, end))
         if last is None:
-            return pb.OrderResponse(index=index, known_since=exchange.history.since)
+            return pb.OrderResponse(index=index, known_since=history.since)
         report = Translator(self._node).report(last)
         require_order(self._node, report.order_id, report.account)
         if last[1] in (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED):
