@@ -85,6 +85,14 @@ async def test_a_stop_price_follows(trading):
         assert [order.stop_price for order in await reader.open_orders()] == ["1.75", "1.80"]
 
 
+async def test_an_order_has_a_stop_price_or_a_trail_but_not_both(trading):
+    async with trading(level=2) as (client, _):
+        await client.new_order("ACME", SELL, "1.0", "2.00", cl_ord_id=1)
+        await client.new_order("ACME", BUY, "1.0", "2.00", cl_ord_id=2)
+        both = await client.market_order("ACME", SELL, "1.0", cl_ord_id=3, stop_price="1.50", trail="0.25")
+        assert [(report.exec_type, report.reason) for report in both] == [("8", "INVALID_STOP_PRICE")]
+
+
 async def test_partners_cancel_each_other(trading):
     async with trading(level=2) as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)

@@ -52,6 +52,8 @@ _TIMES_IN_FORCE: Final = {
 
 #: For percentages with up to two decimals.
 _PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
+#: The engine rejects this kind of stop price with INVALID_STOP_PRICE, which a record cannot have in ``invalid``.
+_UNKNOWN_TRAIL: Final = 255
 #: Translating this many takes half a millisecond.  Between two such portions a node does other work.
 REPORTS_AT_ONCE: Final = 128
 
@@ -215,12 +217,14 @@ def _new_order(command: pb.Command, engine: MatchingEngine, level: int) -> bytes
 def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
     """The record before the order, and the first reason against order or terms."""
     instrument = engine.find_instrument(order.symbol)
-    amounts, trail, offset = [0, 0, 0], Trail.PRICE, 0
+    amounts, trail, offset = [0, 0, 0], int(Trail.PRICE), 0
     if instrument is not None:
         if order.peg_offset:
             offset, reason = _peg_offset(instrument, order.peg_offset)
             invalid = invalid or reason
-        if order.trail and not order.stop_price:
+        if order.trail and order.stop_price:
+            trail = _UNKNOWN_TRAIL
+        elif order.trail:
             trail, amounts[0], reason = _trail(instrument, order.trail)
             invalid = invalid or reason
         for place, text, parse in (
