@@ -169,7 +169,8 @@ def _restored(engines):
 def test_all_builds_equal_the_reference_after_every_command(records, data):
     """Byte for byte, at each level, also in their snapshots, from which they go on now and then.
 
-    No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents.
+    No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents.  The
+    updates of the feed lead to the books.
     """
     level = data.draw(st.integers(0, NEWEST_LEVEL))
     engines = [listed(build(level=level, is_recorded=True), 2) for build in BUILDS.values()]

@@ -10,7 +10,7 @@ from random_batches import random_command, random_rules
 from trade_rules import TradeRules
 
 from matchengine.exchange.reference_book import ReferenceEngine
-from matchengine.exchange.types import Side
+from matchengine.exchange.types import Side, UpdateAction
 
 
 class NoLimits(ReferenceEngine):
@@ -33,6 +33,12 @@ class NoPrevention(ReferenceEngine):
         return super()._take(command, taker, 0)
 
 
+class SilentReductions(ReferenceEngine):
+    def _update(self, action, *change):
+        if action != UpdateAction.REDUCED:
+            super()._update(action, *change)
+
+
 def trade(reference, seed):
     chance, rules = random.Random(seed), TradeRules(listed(reference, 2))
     for time in range(400):
@@ -46,6 +52,7 @@ def trade(reference, seed):
         (WorstFirst, "a better price waits"),
         (NewestFirst, "an earlier order waits"),
         (NoPrevention, "a self-trade"),
+        (SilentReductions, "the feed is not the book"),
     ],
 )
 def test_a_broken_rule_is_noticed(build, fault):

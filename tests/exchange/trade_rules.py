@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import chain
+
 from exchange_tools import Report
 
 from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, COMMAND, KIND_RULES, REPORT
@@ -23,7 +25,7 @@ class TradeRules:
     def execute(self, packed, time):
         """Execute one command or a batch of rules; returns answer, notices and book updates.
 
-        AssertionError if a trade breaks a rule.
+        AssertionError if a trade breaks a rule, or if the updates do not lead to the books.
         """
         answer, notices = self._reference.execute(packed, time), self._reference.take_notices()
         updates, self._reference.updates = b"".join(self._reference.updates), []
@@ -32,6 +34,7 @@ class TradeRules:
         self_trade = is_command and packed[3 - COMMAND.size] // OrderFlag.SELF_TRADE % 8
         self._check_reports(notices + answer[ANSWER_HEADER.size :], self_trade, is_command)
         self._check_updates(updates, is_command)
+        self._check_books()
         return answer, notices, updates
 
     def _check_reports(self, told, self_trade, is_command):
@@ -82,6 +85,16 @@ class TradeRules:
                     assert order == first or is_shared or not is_command, "an earlier order waits"
                     crossing -= bool(crossing)
                 self._take(order, quantity)
+
+    def _check_books(self):
+        """A follower of the updates has each order of the books, in its place."""
+        told = sorted(self._shown.items(), key=lambda item: (*item[1][:2], _rank(*item[1][1:3])))
+        queues = (self._reference.queue(each.number, side) for each in self._reference.instruments for side in Side)
+        there = [
+            (order, (instrument, side, price, quantity))
+            for _, side, _, instrument, order, price, quantity, _ in map(BOOK_UPDATE.unpack, chain(*queues))
+        ]
+        assert told == there, "the feed is not the book"
 
     def _first(self, instrument, side):
         """The order that is to trade first on a side of a book, or None."""
