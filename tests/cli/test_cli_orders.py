@@ -3,7 +3,7 @@
 import pytest
 
 from matchengine.cli.main import main
-from matchengine.client.exchange import ExchangeClient
+from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.exchange.client_ids import number_of
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -23,6 +23,10 @@ def sent(monkeypatch):
     async def leave(_client, *_error):
         pass
 
+    async def find(_reader, **_ids):
+        return pb.OrderResponse(found=True, symbol="ACME")
+
+    monkeypatch.setattr(ExchangeReader, "order", find)
     monkeypatch.setattr(ExchangeClient, "send", take)
     monkeypatch.setattr(ExchangeClient, "__aenter__", enter)
     monkeypatch.setattr(ExchangeClient, "__aexit__", leave)
@@ -44,6 +48,19 @@ def test_an_order_has_the_time_in_force_that_was_asked_for(sent, options, kind, 
     assert main(["submit", "ACME", "sell", "5", *options.split()]) == 0
     (command,) = sent
     assert (command.new_order.ord_type, command.new_order.time_in_force) == (kind, time_in_force)
+
+
+@pytest.mark.parametrize("choice", ["allowed", "cancel-newest", "cancel-oldest", "cancel-both", "decrement"])
+def test_orders_and_changes_prevent_self_trades(sent, choice):
+    assert main(["submit", "ACME", "sell", "5", "9", "--self-trade", choice]) == 0
+    assert main(["replace", "1", "--price", "8", "--self-trade", choice]) == 0
+    wanted = pb.SelfTrade.Value(f"SELF_TRADE_{choice.upper().replace('-', '_')}")
+    assert (sent[0].new_order.self_trade, sent[1].replace.self_trade) == (wanted, wanted)
+
+
+def test_a_change_may_be_post_only(sent):
+    assert main(["replace", "1", "--price", "8"]) == main(["replace", "1", "--price", "8", "--post-only"]) == 0
+    assert [command.replace.post_only for command in sent] == [False, True]
 
 
 def test_an_order_until_a_time_has_no_other_time_in_force(sent, capsys):

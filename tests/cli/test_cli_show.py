@@ -14,6 +14,7 @@ from matchengine.cli.feeds import _shown
 from matchengine.cli.main import main
 from matchengine.cli.show import console, open_order_line, order_table, show_reports
 from matchengine.client.exchange import ExchangeReader
+from matchengine.client.feeds import FeedNodes
 from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.data.archive import ArchiveProgress
 from matchengine.printable import json_line
@@ -86,3 +87,23 @@ def test_a_followed_status_tells_that_phases_are_missing(monkeypatch, capsys, op
     monkeypatch.setattr(ExchangeReader, "follow_status", statuses)
     assert main(["instrument", "status", "ACME", "--follow", *options]) == 0
     assert capsys.readouterr().out.count(told) == 1
+
+
+@pytest.mark.parametrize(("price", "shown"), [("", "market, stop 98.00"), ("97.00", "97.00, stop 98.00")])
+def test_an_order_that_waits_is_shown_with_its_stop_price(capsys, price, shown):
+    order = pb.OrderResponse(found=True, symbol="ACME", price=price, stop_price="98.00")
+    assert f"ACME @ {shown}  leaves" in open_order_line(order)
+    console().print(order_table([order]))
+    assert shown in capsys.readouterr().out
+
+
+def test_trades_go_on_behind_those_that_the_nodes_have_forgotten(monkeypatch, capsys):
+    async def responses(_nodes, _open_stream, _after):
+        yield pb.TradesResponse(sequence=40, gap=True)
+        yield pb.TradesResponse(sequence=43, trades=[pb.Trade(trade_id=9, price="1.00", quantity="5")])
+
+    monkeypatch.setattr(FeedNodes, "stream", responses)
+    assert main(["trades", "ACME", "--after", "0"]) == 0
+    printed = capsys.readouterr()
+    assert "5 @ 1.00" in printed.out
+    assert printed.err == "matchengine: ACME: the nodes no longer know some trades up to sequence 40\n"

@@ -48,6 +48,7 @@ def test_a_trading_day_on_the_command_line(start_node, matchengine):
     unknown = matchengine("cancel", 1, *here)
     assert unknown.code == 1
     assert "UNKNOWN_ORDER" in unknown.out
+    assert unknown.err.startswith("matchengine: order 1 of account 1 is not open: canceled, cum ")
 
 
 def test_open_orders_are_changed_and_looked_at_on_the_command_line(start_node, matchengine):
@@ -75,8 +76,7 @@ def test_open_orders_are_changed_and_looked_at_on_the_command_line(start_node, m
     assert (thin.code, thin.err) == (1, "matchengine: the book holds 25 of 26 ACME\n")
     for words in (("order", 1), ("reduce", 1, 5), ("replace", 1, 5, "10.00")):
         gone = matchengine(*words, *here)
-        how = ": replaced, cum 0" if words[0] == "order" else ""
-        assert (gone.code, gone.err) == (1, f"matchengine: order 1 of account 1 is not open{how}\n")
+        assert (gone.code, gone.err) == (1, "matchengine: order 1 of account 1 is not open: replaced, cum 0\n")
 
 
 def test_book_trades_and_orders_are_followed_until_the_reader_has_gone(start_node, matchengine):
@@ -104,7 +104,7 @@ def test_book_trades_and_orders_are_followed_until_the_reader_has_gone(start_nod
         assert trades.stdout.readline().endswith("  ACME  10 @ 10.10  taker buy\n")
         assert orders.stdout.readline() == f"{first}  leaves 20, cum 10\n"
         matchengine("cancel", 1, *here)
-        assert orders.stdout.readline() == f"{first}  closed, leaves 0, cum 10\n"
+        assert orders.stdout.readline() == f"{first}  closed, leaves 0, cum 10  canceled\n"
         for following in (book, queues, trades, orders):
             following.send_signal(signal.SIGINT)
             assert following.wait(PATIENCE_S) == 130

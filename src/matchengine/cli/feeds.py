@@ -127,6 +127,8 @@ def trades(
 
     Example: `matchengine trades ACME`
 
+    Nodes keep the latest trades; if some are missing, the command says so and goes on.
+
     Parameters
     ----------
     symbol
@@ -139,8 +141,11 @@ def trades(
 
     async def follow() -> None:
         async with ExchangeReader(addresses, tls=tls) as reader:
-            async for trade in reader.trades(symbol, after=after):
-                print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
+            async for batch in reader.trade_batches(symbol, after=after):
+                if batch.gap:
+                    complain(f"{symbol}: the nodes no longer know some trades up to sequence {batch.sequence}")
+                for trade in batch.trades:
+                    print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
 
     run(follow())
     return Exit.OK
@@ -160,7 +165,8 @@ def orders(
 
     On a terminal they are a table, which is updated in place, above the account's positions. Otherwise, and with
     `--json`, each open order is a line, and again after each change; an order that is no longer open is `closed`, in
-    JSON `"found":false`.
+    JSON `"found":false`. Orders that come after the start are shown without stop price and peg; `matchengine order`
+    has these.
 
     Parameters
     ----------

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from datetime import UTC, datetime
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, TypeAlias
 
 from cyclopts import Parameter
 
@@ -20,7 +20,7 @@ from matchengine.cli.options import (
     Tls,
     whole,
 )
-from matchengine.cli.show import ORD_STATUSES, moment, open_order_line, show_reports, to_json
+from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
 from matchengine.client.exchange import (
     BUY,
     DAY,
@@ -47,6 +47,15 @@ _TIMES_IN_FORCE: Final = {
     "close": pb.TIME_IN_FORCE_AT_THE_CLOSE,
 }
 _PEGS: Final = {"primary": pb.PEG_PRIMARY, "market": pb.PEG_MARKET, "midpoint": pb.PEG_MIDPOINT}
+_SELF_TRADES: Final = {
+    "allowed": pb.SELF_TRADE_ALLOWED,
+    "cancel-newest": pb.SELF_TRADE_CANCEL_NEWEST,
+    "cancel-oldest": pb.SELF_TRADE_CANCEL_OLDEST,
+    "cancel-both": pb.SELF_TRADE_CANCEL_BOTH,
+    "decrement": pb.SELF_TRADE_DECREMENT,
+}
+
+SelfTradeName: TypeAlias = Literal["allowed", "cancel-newest", "cancel-oldest", "cancel-both", "decrement"]
 
 
 def submit(
@@ -67,6 +76,7 @@ def submit(
     display: str = "",
     min: str = "",  # noqa: A002 - the option's name
     post_only: Annotated[bool, Parameter(negative="")] = False,
+    self_trade: SelfTradeName = "allowed",
     partner: OptionalOrderName = 0,
     account: Account = 1,
     addresses: Addresses = DEFAULT_ADDRESSES,
@@ -100,7 +110,7 @@ def submit(
     stop
         Wait until the last trade has reached this price.
     trail
-        Let the stop price follow the last trade at this distance, such as `0.50` or `1.5%`.
+        Let the stop price follow the last trade at this distance, such as `0.50` or `1.5%`; in the place of `stop`.
     peg
         Take the best price of the own side, of the other side, or the middle between them; `price` is the
         furthest one then.
@@ -114,6 +124,8 @@ def submit(
         Cancel the order unless so much trades at once.
     post_only
         Reject the order if it would trade at once.
+    self_trade
+        What happens where the order meets one of its account, or of its account's group.
     partner
         The client id of an open order: one of the two cancels the other.
 
@@ -121,7 +133,13 @@ def submit(
     if until is not None and tif != "gtc":
         raise ValueError(f"--until: the order ends at that time, so it cannot be --tif {tif} as well; give one of them")
     terms = OrderTerms(
-        stop_price=stop, trail=trail, display_quantity=display, min_quantity=min, post_only=post_only, partner=partner
+        stop_price=stop,
+        trail=trail,
+        display_quantity=display,
+        min_quantity=min,
+        post_only=post_only,
+        self_trade=_SELF_TRADES[self_trade],
+        partner=partner,
     )
     if peg is not None:
         terms["peg"] = _PEGS[peg]
@@ -162,7 +180,7 @@ def cancel(
 
     Example: `matchengine cancel 17`
 
-    Exit code 1 if the order is not open.
+    Exit code 1 if the order is not open; the command then tells how it has ended.
 
     Parameters
     ----------
@@ -180,7 +198,14 @@ def cancel(
                 report.orig_text_id = id
         return reports
 
-    return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
+    reports = run(send())
+    if show_reports(reports, as_json=json):
+        return Exit.OK
+    if reports[0].reason == "UNKNOWN_ORDER":
+        found = run(_find(addresses, tls, account, cl_ord_id=id))
+        if not found.found:
+            complain(_not_open(found, account, id))
+    return Exit.FAILED
 
 
 def cancel_all(
@@ -264,6 +289,8 @@ def replace(
     price: str = "",
     *,
     new_id: OptionalOrderName = 0,
+    post_only: Annotated[bool, Parameter(negative="")] = False,
+    self_trade: SelfTradeName = "allowed",
     account: Account = 1,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
@@ -285,6 +312,10 @@ def replace(
         The new limit price, a decimal number.
     new_id
         A new client id for the order; 0 keeps the old one.
+    post_only
+        Reject the change if the order would trade at once.
+    self_trade
+        What happens where the changed order meets one of its account. Its earlier choice does not count.
 
     """
     if not (quantity or price):
@@ -293,7 +324,10 @@ def replace(
     async def send() -> list[pb.Report]:
         symbol = await _symbol_of(addresses, tls, account, id)
         async with ExchangeClient(addresses, tls=tls, account=account, name="replace") as client:
-            return await client.replace(symbol, id, quantity, price, new_cl_ord_id=new_id)
+            choice = _SELF_TRADES[self_trade]
+            return await client.replace(
+                symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice
+            )
 
     return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
 
@@ -330,7 +364,7 @@ def order(
     elif found.found:
         print(open_order_line(found))
     else:
-        complain(f"{_named(account, id, order_id)} is not open{_ended(found)}")
+        complain(_not_open(found, account, id, order_id))
     return Exit.OK if found.found else Exit.FAILED
 
 
@@ -341,8 +375,7 @@ def _ended(order: pb.OrderResponse) -> str:
         return ", and never was" if order.known_since == 1 else f", and was not since {moment(order.known_since)}"
     if not order.ord_status:
         return ""
-    words = [ORD_STATUSES.get(order.ord_status, order.ord_status), order.reason]
-    return f": {' '.join(filter(None, words))}, cum {order.cum_qty or '0'}"
+    return f": {ending(order)}, cum {order.cum_qty or '0'}"
 
 
 async def _find(
@@ -356,9 +389,10 @@ async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int | st
     """The symbol of an open order, whose decimals are needed to translate quantity and price."""
     found = await _find(addresses, tls, account, cl_ord_id=cl_ord_id)
     if not found.found:
-        raise RefusedError(f"{_named(account, cl_ord_id, 0)} is not open")
+        raise RefusedError(_not_open(found, account, cl_ord_id))
     return found.symbol
 
 
-def _named(account: int, cl_ord_id: int | str, order_id: int) -> str:
-    return f"order {order_id} of the exchange" if order_id else f"order {cl_ord_id} of account {account}"
+def _not_open(order: pb.OrderResponse, account: int, cl_ord_id: int | str, order_id: int = 0) -> str:
+    name = f"order {order_id} of the exchange" if order_id else f"order {cl_ord_id} of account {account}"
+    return f"{name} is not open{_ended(order)}"

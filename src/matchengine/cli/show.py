@@ -27,7 +27,7 @@ _EXEC_TYPES: Final = {
     "F": "trade",
     "L": "triggered",
 }
-ORD_STATUSES: Final = {"2": "filled", "4": "canceled", "5": "replaced", "8": "rejected", "C": "expired"}
+_ORD_STATUSES: Final = {"2": "filled", "4": "canceled", "5": "replaced", "8": "rejected", "C": "expired"}
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: "", pb.SIDE_BUY: "buy ", pb.SIDE_SELL: "sell "}
 #: Width of a table that is written to a file or a pipe.
 _WIDE: Final = 160
@@ -85,10 +85,16 @@ def execution_line(report: pb.Report) -> str:
 
 
 def open_order_line(order: pb.OrderResponse) -> str:
-    """An open order in one line."""
+    """An order that is open, or has just ended, in one line."""
     head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
-    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_of(order) or 'market'}"
-    return f"{head}  {what}  {'' if order.found else 'closed, '}leaves {order.leaves_qty}, cum {order.cum_qty}"
+    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_of(order)}"
+    amounts = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
+    return f"{head}  {what}  {amounts if order.found else f'closed, {amounts}  {ending(order)}'}"
+
+
+def ending(order: pb.OrderResponse) -> str:
+    """How an order has ended, such as ``canceled FOK_UNFILLED``."""
+    return " ".join(filter(None, (_ORD_STATUSES.get(order.ord_status, order.ord_status), order.reason)))
 
 
 def order_table(orders: Sequence[pb.OrderResponse]) -> Table:
@@ -113,9 +119,9 @@ def position_table(positions: Mapping[str, str]) -> Table:
 
 
 def _price_of(order: pb.OrderResponse) -> str:
-    """The price of an order, or what it follows: ``midpoint -0.05, 10.20`` if 10.20 is the furthest one."""
+    """The prices of an order, or what it follows: ``midpoint -0.05, 10.20`` if 10.20 is the furthest one."""
     if not order.peg:
-        return order.price
+        return (order.price or "market") + (f", stop {order.stop_price}" if order.stop_price else "")
     peg = pb.Peg.Name(order.peg).removeprefix("PEG_").lower()
     return " ".join(filter(None, (peg, order.peg_offset))) + (f", {order.price}" if order.price else "")
 

@@ -45,6 +45,9 @@ FOK: Final = pb.TIME_IN_FORCE_FOK
 DAY: Final = pb.TIME_IN_FORCE_DAY
 
 _DECIMAL_TERMS: Final = ("stop_price", "trail", "peg_offset", "display_quantity", "min_quantity")
+#: The ``exec_type`` of the report that a stop price was reached.
+_TRIGGERED: Final = "L"
+_WITHOUT_TERMS: Final = pb.OrderResponse()
 
 
 class OrderWire:
@@ -251,10 +254,10 @@ class ExchangeReader:
         """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
         return reports(self._nodes, self.account, after)
 
-    def trade_batches(self, symbol: str, *, after: int = 0) -> AsyncGenerator[pb.TradesResponse]:
+    def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[pb.TradesResponse]:
         """The trades behind ``after`` as the nodes send them, each response with the sequence that it leads to.
 
-        What the nodes have forgotten is left out; the response behind it has ``gap``.
+        With None they begin now.  What the nodes have forgotten is left out; the response behind it has ``gap``.
         """
         return trade_batches(self._nodes, symbol, after)
 
@@ -280,18 +283,24 @@ class ExchangeReader:
     async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
         """Each open order of the account, then each order again after every change.
 
-        ``found`` is false when an order is no longer open.
+        ``found`` is false when an order is no longer open.  Reports have no stop prices and pegs, so only the orders
+        that are open at the start have these, as they are then.
         """
         after: int | None = None
+        with_terms: dict[int, pb.OrderResponse] = {}
         async for page in self._order_pages():
             # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
             after = page.sequence if after is None else after
             for order in page.orders:
+                if order.stop_price or order.peg:
+                    with_terms[order.order_id] = order
                 yield order
         async with aclosing(self.reports(after=after)) as reports:
             async for report in reports:
+                if report.exec_type == _TRIGGERED:
+                    with_terms.pop(report.order_id, None)
                 if report.order_id:  # the end of a mass cancellation is a report, too
-                    yield _standing(report)
+                    yield _standing(report, with_terms.get(report.order_id, _WITHOUT_TERMS))
 
     async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
         """What the account has bought less sold, by symbol, again after each change.
@@ -705,8 +714,8 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT
 
 
-def _standing(report: pb.Report) -> pb.OrderResponse:
-    """How an order stands after a report."""
+def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
+    """How an order stands after a report; its stop price and peg are those of ``terms``."""
     return pb.OrderResponse(
         found=bool(report.leaves_qty.strip("0.")),
         order_id=report.order_id,
@@ -719,6 +728,11 @@ def _standing(report: pb.Report) -> pb.OrderResponse:
         leaves_qty=report.leaves_qty,
         cum_qty=report.cum_qty,
         index=report.index,
+        ord_status=report.ord_status,
+        reason=report.reason,
+        stop_price=terms.stop_price,
+        peg=terms.peg,
+        peg_offset=terms.peg_offset,
     )
 
 
