@@ -267,3 +267,23 @@ async def test_instruments_change_only_from_their_level_on(trading):
             RefusedError, match=r"cancelling the orders of an instrument: this needs feature level 0\.3"
         ):
             await client.set_rules("ACME", cancel_orders=True)
+
+
+@pytest.mark.parametrize(
+    ("table", "text"),
+    [
+        ("0:0.05 1.05:0.10", "'1.05:0.10' does not begin at a multiple of its step and of the one before"),
+        ("0:0.10 1.05:0.05", "'1.05:0.05' does not begin at a multiple of its step and of the one before"),
+        ("2:0.10 1:0.05", "'1:0.05' does not begin above the entry before"),
+        (" ".join(f"{start}:0.05" for start in range(33)), "33 entries are above the limit of 32"),
+    ],
+    ids=["own step", "step before", "order", "length"],
+)
+async def test_a_table_of_steps_that_is_refused_changes_nothing(trading, table, text):
+    async with trading(level=3) as (client, reader):
+        await client.set_rules("ACME", price_steps="0.00:0.50")
+        before = (await reader.instrument_status("ACME")).rules
+        with pytest.raises(RefusedError) as refused:
+            await client.set_rules("ACME", price_steps=table, phase=pb.PHASE_HALTED)
+        assert (await reader.instrument_status("ACME")).rules == before
+        assert f"price_steps: {text}" in str(refused.value)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, cast
 from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
 from matchengine.exchange.layout import COMMAND
-from matchengine.exchange.types import A_DAY, MAX_INT64, RULE_UNITS, CommandType, Phase, Reason, Rule, Unit
+from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, RULE_UNITS, CommandType, Phase, Reason, Rule, Unit
 from matchengine.service.typed_values import AMOUNT, PRICE, QUANTITY, Text, TypedValues, settings_batch
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -45,15 +45,23 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
 
 def _steps(instrument: Instrument, text: str) -> list[tuple[int, int, int]]:
     """The settings that replace all steps of an instrument's prices."""
+    # The exchange judges each setting by itself.  It would drop the old table, and keep a part of an invalid one.
+    entries = text.split()
+    if len(entries) > MAX_RANGES:
+        raise InvalidArgumentError(f"price_steps: {len(entries)} entries are above the limit of {MAX_RANGES}")
     settings: list[tuple[int, int, int]] = [(Rule.PRICE_STEP, 0, 0)]
-    for entry in text.split():
-        start, _, step = entry.partition(":")
-        numbers = [parse_price(instrument, each) for each in (start, step)]
-        if any(reason not in (Reason.NONE, Reason.PRICE_ZERO) for _, reason in numbers) or not numbers[1][0]:
-            raise InvalidArgumentError(
-                f"price_steps: {entry[:MAX_TEXT]!r} is not a price and its step, such as 10:0.05"
-            )
-        settings.append((Rule.PRICE_STEP, numbers[1][0], numbers[0][0]))
+    last_start, last_step = -1, 1
+    for entry in entries:
+        named = f"price_steps: {entry[:MAX_TEXT]!r}"
+        (start, start_fault), (step, _) = (parse_price(instrument, each) for each in entry.partition(":")[::2])
+        if start_fault not in (Reason.NONE, Reason.PRICE_ZERO) or not step:
+            raise InvalidArgumentError(f"{named} is not a price and its step, such as 10:0.05")
+        if start <= last_start:
+            raise InvalidArgumentError(f"{named} does not begin above the entry before")
+        if start % step or start % last_step:
+            raise InvalidArgumentError(f"{named} does not begin at a multiple of its step and of the one before")
+        settings.append((Rule.PRICE_STEP, step, start))
+        last_start, last_step = start, step
     return settings
 
 
