@@ -98,3 +98,12 @@ def test_a_reload_with_wrong_settings_changes_nothing(monkeypatch, caplog, root)
     reload_settings({"log_level": "info"})
     assert root.level == logging.WARNING
     assert "stay as they are" in caplog.text
+
+
+def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
+    started = []
+    monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
+    monkeypatch.setattr("matchengine.cli.node.run_process", lambda _config, machine, *_, **__: started.append(machine))
+    assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
+    history = started[0].inner.history
+    assert (history.most_bytes, history.most_batches) == (3 * 2**20, 50)

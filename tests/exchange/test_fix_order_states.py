@@ -10,6 +10,7 @@ import pytest
 from exchange_tools import BUY, SELL, batch, cancel, lines, listed, new, replace, reports
 
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import A_DAY, TimeInForce
 
 
 @pytest.fixture
@@ -31,10 +32,14 @@ def test_d1_filled_order(engine):
     ]
 
 
-def test_d2_part_filled_order_stays_open(engine):
-    assert own(engine, new(1, BUY, 10, 50), new(100, SELL, 2, 50), new(101, SELL, 3, 50))[-1] == (
+def test_d2_part_filled_day_order_ends_with_the_day(engine):
+    day_order = new(1, BUY, 10, 50, tif=TimeInForce.DAY)
+    assert own(engine, day_order, new(100, SELL, 2, 50), new(101, SELL, 3, 50))[-1] == (
         "TRADE PARTIALLY_FILLED #1 leaves=5 cum=5 3@50"
     )
+    engine.execute(batch(), A_DAY)
+    (ended,) = reports(b"".join(engine.take_notices()))
+    assert ended.short() == "EXPIRED EXPIRED #1 leaves=0 cum=5"
 
 
 def test_d3_cancel_of_an_unfilled_order(engine):

@@ -9,14 +9,14 @@ from contextlib import aclosing
 import grpc
 import msgspec
 import pytest
-from exchange_tools import rules_batch
+from exchange_tools import batch, new, reduce, rules_batch, terms
 from feed_market import Market, cancel, order, take
 from random_batches import random_batch
 
 from matchengine.client.exchange import ExchangeReader
 from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.layout import BOOK_UPDATE, COMMAND
-from matchengine.exchange.types import CommandType, Listing, Rule, Side
+from matchengine.exchange.types import CommandType, Listing, OrdType, Peg, Rule, Side
 from matchengine.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.feeds import positions as positions_module
 from matchengine.feeds.positions import AccountPositions
@@ -32,7 +32,9 @@ from matchengine.service import (
 )
 from matchengine.service.instruments import pack_instrument
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
+from matchengine.v1.machine_pb2 import OpenSessionRequest
+from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 
 async def test_trades_are_told_with_price_quantity_and_side(market):
@@ -79,6 +81,20 @@ def fills(reports):
     return [(report.symbol, report.last_qty, report.position) for report in reports if report.exec_type == "F"]
 
 
+async def test_a_retried_batch_is_published_once(make_node, serving):
+    node = make_node()
+    async with serving(node, exchange_services) as channel, ExchangeReader(node.served_at) as reader:
+        session = (await SessionsStub(channel).Open(OpenSessionRequest())).session_id
+        stub = OrderEntryStub(channel)
+        listing = pb.AddInstrumentRequest(session_id=session, sequence=1, symbol="ACME", tick_size="1", lot_size="1")
+        await stub.AddInstrument(listing)
+        for sequence in (2, 2, 3):
+            packed = batch(order(sequence, Side.BUY, 5, 100))
+            await stub.Submit(pb.SubmitRequest(session_id=session, sequence=sequence, packed=packed))
+        assert [report.cl_ord_id for report in await take(reader.reports(after=0), 2)] == [2, 3]
+        assert await reader.last_report() == 2
+
+
 async def test_each_fill_tells_the_position_behind_it_at_every_node(market):
     async with market(account=2) as (exchange, reader), aclosing(reader.reports(after=0)) as reports:
         trade(exchange, Side.BUY, 1)
@@ -103,6 +119,21 @@ async def test_the_end_of_a_mass_cancellation_is_not_an_order(market):
         exchange.send(order(3, Side.BUY, 5, 10_000))
         told = await take(orders, 3)
         assert [(each.cl_ord_id, each.found) for each in told] == [(1, False), (2, False), (3, True)]
+
+
+async def test_a_followed_order_keeps_its_terms_and_tells_how_it_ends(market):
+    async with market() as (exchange, reader), aclosing(reader.follow_orders()) as orders:
+        stop = terms(stop=100) + new(1, Side.BUY, 2, 90, kind=OrdType.STOP_LIMIT)
+        exchange.put(batch(stop, terms(peg=Peg.FLOATING_PRIMARY) + new(2, Side.BUY, 2, 0)))
+        await take(orders, 2)
+        exchange.send(reduce(1, 1), reduce(2, 1), reduce(2, 1))
+        exchange.send(order(3, Side.SELL, 1, 100, account=2), order(4, Side.BUY, 1, 100, account=2))
+        assert [(o.cl_ord_id, o.stop_price, o.peg, o.ord_status, o.reason) for o in await take(orders, 4)] == [
+            (1, "1.00", pb.PEG_NONE, "0", ""),
+            (2, "", pb.PEG_PRIMARY, "0", ""),
+            (2, "", pb.PEG_PRIMARY, "4", "REDUCED_TO_ZERO"),
+            (1, "", pb.PEG_NONE, "0", ""),  # triggered
+        ]
 
 
 async def test_positions_go_on_behind_a_restored_snapshot(market):
