@@ -127,20 +127,25 @@ def trades(
 
     Example: `matchengine trades ACME`
 
+    Nodes keep the latest trades; if some are missing, the command says so and goes on.
+
     Parameters
     ----------
     symbol
         The instrument.
     after
-        Begin with the trades behind this sequence, as far as the nodes remember; 0 for all. The default is to begin
+        Begin with the trades after this sequence, as far as the nodes remember; 0 for all. The default is to begin
         now.
 
     """
 
     async def follow() -> None:
         async with ExchangeReader(addresses, tls=tls) as reader:
-            async for trade in reader.trades(symbol, after=after):
-                print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
+            async for batch in reader.trade_batches(symbol, after=after):
+                if batch.gap:
+                    complain(f"{symbol}: the nodes no longer know some trades up to sequence {batch.sequence}")
+                for trade in batch.trades:
+                    print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
 
     run(follow())
     return Exit.OK
@@ -160,7 +165,8 @@ def orders(
 
     On a terminal they are a table, which is updated in place, above the account's positions. Otherwise, and with
     `--json`, each open order is a line, and again after each change; an order that is no longer open is `closed`, in
-    JSON `"found":false`.
+    JSON `"found":false`. Orders that come after the start are shown without stop price and peg; `matchengine order`
+    has these.
 
     Parameters
     ----------
@@ -274,7 +280,7 @@ def parties(
 
     Example: `matchengine parties 17`
 
-    Exit code 1 if the nodes do not know the trade, or no longer.
+    Exit code 1 if the trade does not exist, or the nodes have forgotten it.
 
     Parameters
     ----------
@@ -294,5 +300,5 @@ def parties(
         for report in found.reports:
             print(f"account {report.account}: {execution_line(report)}")
     else:
-        complain(f"trade {trade_id} is not known to the nodes, or no longer")
+        complain(f"trade {trade_id} does not exist, or the nodes have forgotten it")
     return Exit.OK if found.reports else Exit.FAILED

@@ -41,7 +41,7 @@ class TradeStream:
         self._found = bytearray()
 
     async def send_news(self, feed: Feed, sequence: int) -> int:
-        """Send what is behind a sequence, or some of it, or that there is a gap; returns the new sequence."""
+        """Send what comes after a sequence, or some of it, or that there is a gap; returns the new sequence."""
         if sequence < feed.start:
             # The feed may move on while this is sent, and the client must hear of that as well.
             gap = pb.TradesResponse(sequence=feed.start, gap=True)
