@@ -54,7 +54,7 @@ def add_trades(response: pb.TradesResponse, trades: Iterable[TradeRow]) -> None:
         add(**msgspec.structs.asdict(trade))
 
 
-class Names(NamedTuple):
+class ReportNames(NamedTuple):
     """What the numbers in reports stand for: ``instrument(number)``, and ``text(account, client id)``."""
 
     instrument: Callable[[int], Instrument | None]
@@ -66,7 +66,7 @@ def reason_name(reason: int) -> str:
     return _REASONS.get(reason, str(reason))
 
 
-def fill_in_report(report: pb.Report, fields: tuple[Any, ...], names: Names) -> None:
+def fill_in_report(report: pb.Report, fields: tuple[Any, ...], names: ReportNames) -> None:
     """See :data:`matchengine.exchange.layout.REPORT` for the fields, which are numbers."""
     (
         exec_type, ord_status, side, reason, command, number, account, order_id, cl_ord_id, orig, trade_id,

@@ -5,6 +5,7 @@ import json
 import os
 import random
 import socket
+import ssl
 from contextlib import AsyncExitStack, closing
 
 import pytest
@@ -14,6 +15,8 @@ from websockets.asyncio.client import connect
 
 from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
+from matchengine.security.authority import found_authority
+from matchengine.security.identity import AccessRole, Identity
 from matchengine.web import server
 from matchengine.web.shared_writes import SharedWrites
 
@@ -54,7 +57,15 @@ def test_without_a_file_all_is_left_to_send(monkeypatch):
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
-def test_clients_that_read_late_get_large_rounds_in_order(monkeypatch, runner):
+@pytest.mark.parametrize("has_tls", [False, True])
+def test_clients_that_read_late_get_large_rounds_in_order(tmp_path, monkeypatch, runner, has_tls):
+    scheme, certificate, trust = "ws", None, None
+    if has_tls:
+        folder = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
+        scheme, certificate, trust = "wss", server.certificate_in(str(folder)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
+    make_server = server._server
+    monkeypatch.setattr(server, "_server", lambda settings, _none: make_server(settings, certificate))
     sent, sendfile = [], os.sendfile
     monkeypatch.setattr(os, "sendfile", lambda *what: sent.append(what) or sendfile(*what))
 
@@ -65,7 +76,8 @@ def test_clients_that_read_late_get_large_rounds_in_order(monkeypatch, runner):
         listening = server.listen(address)
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 16_384)
         async with server.serving(gateway.settings, listening), AsyncExitStack() as stack, asyncio.timeout(60):
-            clients = [await stack.enter_async_context(connect(f"ws://{address}/ws/acme@trade")) for _ in range(3)]
+            url = f"{scheme}://{address}/ws/acme@trade"
+            clients = [await stack.enter_async_context(connect(url, ssl=trust)) for _ in range(3)]
             for client in clients:
                 await client.send('{"method": "LIST_SUBSCRIPTIONS"}')
                 await client.recv()
@@ -76,4 +88,4 @@ def test_clients_that_read_late_get_large_rounds_in_order(monkeypatch, runner):
                 assert [json.loads(await client.recv())[0] for _ in range(300)] == list(range(300))
 
     runner(use())
-    assert sent
+    assert bool(sent) != has_tls

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import REPORT, TRADE
-from matchengine.typed_records import Names, TradeRow, fill_in_report, trade_rows
+from matchengine.typed_records import ReportNames, TradeRow, fill_in_report, trade_rows
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -73,7 +73,7 @@ class ReportBatch:
 
 def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None:
     instruments, texts = {each.instrument: _instrument(each) for each in packed.instruments}, dict(packed.texts)
-    names, add = Names(instruments.get, lambda _account, number: texts[number]), response.reports.add
+    names, add = ReportNames(instruments.get, lambda _account, number: texts[number]), response.reports.add
     for part in packed.parts:
         index, time = part.index, part.exchange_time
         for fields in REPORT.iter_unpack(part.records):

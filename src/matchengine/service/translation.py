@@ -30,7 +30,7 @@ from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, Reason,
 from matchengine.service.batches import check_size
 from matchengine.service.gateway_sessions import ordered_changes
 from matchengine.service.node_exchange import engine_of, level_of
-from matchengine.typed_records import Names, fill_in_report
+from matchengine.typed_records import ReportNames, fill_in_report
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
@@ -344,8 +344,8 @@ def _small(value: int, limit: int) -> int:
 # --- reports -------------------------------------------------------------------------------
 
 
-def _names_in(engine: MatchingEngine) -> Names:
-    return Names(engine.instrument, engine.client_ids.text)
+def _names_in(engine: MatchingEngine) -> ReportNames:
+    return ReportNames(engine.instrument, engine.client_ids.text)
 
 
 def _fill_in_position(
