@@ -7,6 +7,7 @@ import random
 import socket
 import ssl
 from contextlib import AsyncExitStack, closing
+from types import SimpleNamespace
 
 import pytest
 from test_market_feeds import turns
@@ -19,6 +20,7 @@ from matchengine.security.authority import found_authority
 from matchengine.security.identity import AccessRole, Identity
 from matchengine.web import server
 from matchengine.web.shared_writes import SharedWrites
+from matchengine.web.socket_protocol import SocketProtocol
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="only Linux has it")
 
@@ -54,6 +56,18 @@ def test_without_a_file_all_is_left_to_send(monkeypatch):
     frames = [bytes(40_000)]
     with closing(SharedWrites()) as shared:
         assert [delivered(shared, frames) for _ in range(2)] == [(b"", frames[0])] * 2
+
+
+def test_frames_do_not_overtake_what_waits_in_the_transport():
+    written, frames = [], [bytes(40_000)]
+    near, far = socket.socketpair()
+    with near, far, closing(SharedWrites()) as shared:
+        transport = SimpleNamespace(
+            is_closing=bool, get_write_buffer_size=lambda: 1, get_extra_info={"socket": near}.get, write=written.append
+        )
+        for _ in range(2):
+            SocketProtocol.write(SimpleNamespace(close_sent=False, transport=transport), frames, shared)
+    assert written == frames * 2
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
