@@ -55,7 +55,7 @@ PARTS: dict[str, Callable[[argparse.Namespace], None]] = {
     "versions": lambda options: versions.main(options.data, options.older, options.rounds),
     "tls": lambda options: run(encryption.main(options.data)),
     "unary": lambda options: asyncio.run(unary.main(options.orders)),
-    "connections": lambda options: run(connections.main(options.seconds)),
+    "connections": lambda options: run(connections.main(options.seconds, options.rounds, options.older)),
     "fix": lambda options: run(fix_gateway.main(options.seconds)),
     "small": lambda options: asyncio.run(small_orders.main(options.seconds, options.rounds, options.older)),
     "layers": lambda options: run(layers.main(options.data, options.seconds)),
@@ -99,8 +99,8 @@ def main() -> int:
         "--resting", type=int, default=1_000_000, help="resting orders of the sweep and full_books parts"
     )
     parser.add_argument("--kills", type=int, default=20, help="kills of the failover and side_by_side parts")
-    parser.add_argument("--rounds", type=int, default=3, help="rounds of the side_by_side, small and versions parts")
-    parser.add_argument("--older", type=Path, help="checkout of another version, for the versions and small parts")
+    parser.add_argument("--rounds", type=int, default=3, help="rounds of the parts that compare in turn")
+    parser.add_argument("--older", type=Path, help="checkout of another version, for versions, small and connections")
     parser.add_argument("--passes", type=int, default=10, help="passes of the memory part")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each run that has no other bound")
     parser.add_argument("--picture", type=Path, help="SVG file for the latency part")

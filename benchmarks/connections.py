@@ -1,26 +1,37 @@
-"""Single orders from many clients, each with one order at a time: gRPC streams beside binary order entry."""
+"""Single orders from many clients, each with one order at a time: gRPC streams beside binary order entry.
+
+With ``older``, a checkout of another version, the same clients also use the streams of that version's nodes.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import math
+import os
 import time
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from pathlib import Path
+from statistics import median
+from typing import Any, TypeAlias
+from unittest.mock import patch
 
 import grpc
 
 from benchmarks.cluster import percentile, running_cluster
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import process_stat
-from matchengine.edge.order_frames import MAX_RESPONSE_LENGTH, FrameReader, FrameType, Open, Orders
+from matchengine.cluster.processes import NodeProcess, process_stat
+from matchengine.edge.order_frames import MAX_RESPONSE_LENGTH, Close, FrameReader, FrameType, Open, Orders
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
-from matchengine.v1.machine_pb2 import OpenSessionRequest
+from matchengine.v1.machine_pb2 import CloseSessionRequest, OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
+_Way: TypeAlias = Callable[[NodeProcess, int, "_Run"], Awaitable[None]]
+
+_BINARY = "binary order entry"
 _WARM_UP_S = 1.0
 _TERMS = OrdType.LIMIT | TimeInForce.GTC << 4
 
@@ -93,6 +104,7 @@ class _Client(asyncio.Protocol):
             if frame[0] == FrameType.SESSION:
                 self._due = time.perf_counter() + self._run.pause_s * (self._account % 100) / 100
             elif not self._run.answered(self._sent):
+                self._transport.write(Close().encode())
                 self._transport.close()
                 self._ended()
                 return
@@ -109,8 +121,8 @@ class _Client(asyncio.Protocol):
             self._send()
 
 
-async def _binary(cluster: LocalCluster, leader: str, clients: int, run: _Run) -> None:
-    host, _, port = cluster.node_at(leader).order_entry.rpartition(":")
+async def _binary(leader: NodeProcess, clients: int, run: _Run) -> None:
+    host, _, port = leader.order_entry.rpartition(":")
     loop = asyncio.get_running_loop()
     done: list[asyncio.Future[None]] = [loop.create_future() for _ in range(clients)]
     for account, future in enumerate(done):
@@ -122,8 +134,8 @@ async def _binary(cluster: LocalCluster, leader: str, clients: int, run: _Run) -
     await asyncio.gather(*done)
 
 
-async def _streams(_cluster: LocalCluster, leader: str, clients: int, run: _Run) -> None:
-    await asyncio.gather(*(_stream(leader, account, run) for account in range(clients)))
+async def _streams(leader: NodeProcess, clients: int, run: _Run) -> None:
+    await asyncio.gather(*(_stream(leader.address, account, run) for account in range(clients)))
 
 
 async def _stream(leader: str, account: int, run: _Run) -> None:
@@ -142,16 +154,36 @@ async def _stream(leader: str, account: int, run: _Run) -> None:
             await stream.read()
             goes_on = run.answered(sent)
         stream.cancel()
+        await SessionsStub(channel).Close(CloseSessionRequest(session_id=session))
 
 
-async def main(seconds: float) -> None:
-    """Print the rate and the latency of both ways at full speed, and of binary order entry at half of its rate."""
-    for clients in (64, 256):
-        async with running_cluster(order_entry=True) as cluster:
-            leader = next(s.address for s in await cluster.statuses() if s and s.role == "leader")
-            await _streams(cluster, leader, clients, streams := _Run(cluster, seconds, clients))
-            print(f"{clients} gRPC streams: {streams}", flush=True)
-            await _binary(cluster, leader, clients, full := _Run(cluster, seconds, clients))
-            print(f"{clients} connections for binary order entry: {full}", flush=True)
-            await _binary(cluster, leader, clients, half := _Run(cluster, seconds, clients, full.rate / 2))
-            print(f"{clients} connections at half of that rate: {half}", flush=True)
+async def main(seconds: float, rounds: int, older: Path | None) -> None:
+    """Print each way at full speed, in turn, and binary order entry at half of its rate."""
+    async with AsyncExitStack() as stack:
+        cluster = await stack.enter_async_context(running_cluster(order_entry=True))
+        ways = {"gRPC streams": (cluster, _streams), _BINARY: (cluster, _binary)}
+        if older is not None:
+            with patch.dict(os.environ, PYTHONPATH=str(older / "src")):
+                ways = {"gRPC streams, older": (await stack.enter_async_context(running_cluster()), _streams), **ways}
+        for clients in (64, 256):
+            rates: dict[str, list[float]] = {name: [] for name in ways}
+            for _ in range(rounds):
+                for name, (nodes, way) in ways.items():
+                    rates[name].append(await _measure(name, nodes, way, clients, _Run(nodes, seconds, clients)))
+            half = _Run(cluster, seconds, clients, median(rates[_BINARY]) / 2)
+            await _measure(f"{_BINARY} at half of its rate", cluster, _binary, clients, half)
+            _compare(clients, rates)
+
+
+async def _measure(name: str, cluster: LocalCluster, way: _Way, clients: int, run: _Run) -> float:
+    await way(await cluster.leader(), clients, run)
+    print(f"{clients} clients, {name}: {run}", flush=True)
+    return run.rate
+
+
+def _compare(clients: int, rates: dict[str, list[float]]) -> None:
+    """Print how much faster than the first way the others were, as the median over the rounds."""
+    first, *others = rates
+    for name in others:
+        ratio = median(rate / base for rate, base in zip(rates[name], rates[first], strict=True))
+        print(f"{clients} clients, {name}: {median(rates[name]):,.0f}/s, {ratio:.2f} times {first}", flush=True)
