@@ -13,6 +13,7 @@ from matchengine.client.channel_pool import Channels
 from matchengine.client.feeds import FeedNodes
 from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
 
 class Call:
@@ -209,3 +210,22 @@ def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: py
 
     assert asyncio.run(run())
     assert opened.count("c:1") == 2
+
+
+def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
+    """asyncio would log two errors for each of them."""
+
+    async def run() -> None:
+        channels = Channels()
+        shared = feeds.SharedReports(FeedNodes(["127.0.0.1:1"], channels, 60), lambda: "")
+        calls = []
+        for _ in range(2):
+            calls.append(shared._open(FeedsStub(channels.get("127.0.0.1:1")), None))
+            with pytest.raises(grpc.aio.AioRpcError):
+                await calls[-1].read()
+        done, _ = await asyncio.wait([calls[0]._async_request_poller], timeout=5)
+        calls[1]._async_request_poller.cancel()
+        await channels.close()
+        assert done
+
+    asyncio.run(run())

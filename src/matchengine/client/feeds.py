@@ -160,8 +160,8 @@ class SharedReports:
         self._leader = leader
         self._followed: dict[int, _Followed] = {}
         self._last_number = 0
-        #: What the node of the present stream has to be told.
-        self._requests: asyncio.Queue[pb.ManyReportsRequest] = asyncio.Queue()
+        #: What the node of the present stream has to be told; None when that stream has ended.
+        self._requests: asyncio.Queue[pb.ManyReportsRequest | None] = asyncio.Queue()
 
     async def run(self) -> None:
         """Receive reports until cancelled; raises the errors of :meth:`FeedNodes.stream`."""
@@ -174,6 +174,8 @@ class SharedReports:
                         followed.batches.put_nowait(part.response)
 
     def _open(self, stub: FeedsStub, _after: int | None) -> Any:
+        # gRPC does not end the task that waits for the requests of a call that has failed.
+        self._requests.put_nowait(None)
         self._requests = asyncio.Queue()
         for number, followed in self._followed.items():
             self._requests.put_nowait(followed.request(number))
@@ -211,9 +213,9 @@ class _Followed:
         return pb.ManyReportsRequest(number=number, begin=pb.ReportsRequest(account=self.account, after=self.after))
 
 
-async def _taken_from(queue: asyncio.Queue[T]) -> AsyncGenerator[T]:
-    while True:
-        yield await queue.get()
+async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:
+    while (item := await queue.get()) is not None:
+        yield item
 
 
 async def trades(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.Trade]:
