@@ -22,6 +22,7 @@ def test_a_gateway_keeps_its_rules_and_nothing_else(tmp_path):
             await asyncio.to_thread(refuse, gateway)
             await asyncio.to_thread(change, gateway)
             await asyncio.to_thread(pair, gateway)
+            await count_down(cluster, gateway)
             await follow(gateway)
             await trade(cluster)
             await lose_the_session(cluster, gateway)
@@ -102,6 +103,28 @@ def pair(gateway):
     assert (place()["code"], open_ids()) == (-2010, [older["orderId"]])
     reached = place(aboveClientOrderId="late", abovePrice="130", belowStopPrice="115")
     assert (reached["listOrderStatus"], open_ids()) == ("ALL_DONE", [older["orderId"]])
+
+
+async def count_down(cluster, gateway):
+    """Orders that Binance does not have, and their end by the timer of the account."""
+    key = gateway.key(10)
+
+    def post(path, **values):
+        return gateway.signed("POST", f"/api/v3/{path}", key, **values)
+
+    assert post("order", **LIMIT | {"timeInForce": "DAY"}, side="BUY", price="90")["status"] == "NEW"
+    assert post("order", **LIMIT, side="BUY", price="90", minQty="2")["status"] == "EXPIRED"
+    assert post("order", **LIMIT, side="BUY", pegPriceType="PRIMARY_PEG", pegOffsetAmount="-0.5")["price"] == "89.50"
+    assert post("order", **LIMIT, side="BUY", pegPriceType="MIDPOINT_PEG", pegFloating="true")["status"] == "NEW"
+    assert post("countdownCancelAll", countdownTime=1, symbol="ACME")["code"] == -1104
+    assert post("countdownCancelAll", countdownTime=60_000) == {"countdownTime": "60000"}
+    assert len(gateway.signed("GET", "/api/v3/openOrders", key)) == 3
+    post("countdownCancelAll", countdownTime=1)
+
+    async def are_cancelled():
+        return not gateway.signed("GET", "/api/v3/openOrders", key)
+
+    await cluster.until("the orders are cancelled", are_cancelled)
 
 
 async def follow(gateway):

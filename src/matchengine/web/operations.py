@@ -53,6 +53,7 @@ OPERATIONS: Final = (
     ApiOperation("PUT", "order/amend/keepPriority", "order.amend.keepPriority", order.amend, is_signed=True),
     ApiOperation("GET", "openOrders", "openOrders.status", order.open_orders, is_signed=True, weight=_LIST),
     ApiOperation("DELETE", "openOrders", "openOrders.cancelAll", order.cancel_all, is_signed=True),
+    ApiOperation("POST", "countdownCancelAll", "countdownCancelAll", order.cancel_all_later, is_signed=True),
     ApiOperation("GET", "allOrders", "allOrders", order.all_orders, is_signed=True, weight=_LIST),
     ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True, weight=_LIST),
     ApiOperation("GET", "account", "account.status", order.account, is_signed=True),

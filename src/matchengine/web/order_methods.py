@@ -23,6 +23,7 @@ from matchengine.web.outcome import api_error_of
 from matchengine.web.parameters import Parameters
 
 _MOST_ROWS: Final = 1000
+_MOST_COUNTDOWN_MS: Final = 86_400_000
 _REJECTED: Final = frozenset("89")
 _ACCEPTED: Final = "0"
 _RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
@@ -186,6 +187,17 @@ async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
         raise ApiError(*UNKNOWN_ORDER)
     await feed.complete(canceled)
     return [answers.canceled(order, _draw_id()) for order in canceled]
+
+
+async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """Cancel all orders of the account after a time, unless another such request puts that off; 0 revokes it."""
+    after_ms = call.parameters.number("countdownTime", high=_MOST_COUNTDOWN_MS)
+    # Binance's futures have a timer for each symbol.  A client that names one would lose the orders of all others.
+    call.parameters.require_all_read()
+    request = pb.CancelAll(after=after_ms * 1_000_000)
+    answer = await gateway.orders.send(pb.Command(account=call.account, cancel_all=request), call.deadline_s)
+    _raise_rejection(list(answer.reports))
+    return {"countdownTime": str(after_ms)}
 
 
 async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:

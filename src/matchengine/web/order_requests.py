@@ -15,6 +15,10 @@ _TIMES_IN_FORCE: Final = {
     "FOK": pb.TIME_IN_FORCE_FOK,
     # As at Binance's futures, with goodTillDate.
     "GTD": pb.TIME_IN_FORCE_GTD,
+    # Binance has none of these.  The names are those of stock brokers.
+    "DAY": pb.TIME_IN_FORCE_DAY,
+    "OPG": pb.TIME_IN_FORCE_AT_THE_OPENING,
+    "CLS": pb.TIME_IN_FORCE_AT_THE_CLOSE,
 }
 _SELF_TRADES: Final = {
     "NONE": pb.SELF_TRADE_ALLOWED,
@@ -23,7 +27,8 @@ _SELF_TRADES: Final = {
     "EXPIRE_BOTH": pb.SELF_TRADE_CANCEL_BOTH,
     "DECREMENT": pb.SELF_TRADE_DECREMENT,
 }
-_PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET}
+_PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET, "MIDPOINT_PEG": pb.PEG_MIDPOINT}
+_BOOLEANS: Final = {"true": True, "false": False}
 #: Parameters that both orders of a pair share, and those that each has behind ``above`` or ``below``.
 _OF_BOTH: Final = ("symbol", "side", "quantity", "selfTradePreventionMode")
 _OF_EACH: Final = {
@@ -32,8 +37,10 @@ _OF_EACH: Final = {
     "Price": "price",
     "StopPrice": "stopPrice",
     "TrailingDelta": "trailingDelta",
+    "TrailingAmount": "trailingAmount",
     "IcebergQty": "icebergQty",
     "TimeInForce": "timeInForce",
+    "GoodTillDate": "goodTillDate",
 }
 
 
@@ -42,16 +49,16 @@ class Kind(NamedTuple):
 
     ord_type: pb.OrdType
     has_price: bool
-    has_time_in_force: bool
+    needs_time_in_force: bool
     has_stop: bool
 
 
 _KINDS: Final = {
-    "LIMIT": Kind(pb.ORD_TYPE_LIMIT, has_price=True, has_time_in_force=True, has_stop=False),
-    "LIMIT_MAKER": Kind(pb.ORD_TYPE_LIMIT, has_price=True, has_time_in_force=False, has_stop=False),
-    "MARKET": Kind(pb.ORD_TYPE_MARKET, has_price=False, has_time_in_force=False, has_stop=False),
-    "STOP_LOSS": Kind(pb.ORD_TYPE_STOP, has_price=False, has_time_in_force=False, has_stop=True),
-    "STOP_LOSS_LIMIT": Kind(pb.ORD_TYPE_STOP_LIMIT, has_price=True, has_time_in_force=True, has_stop=True),
+    "LIMIT": Kind(pb.ORD_TYPE_LIMIT, has_price=True, needs_time_in_force=True, has_stop=False),
+    "LIMIT_MAKER": Kind(pb.ORD_TYPE_LIMIT, has_price=True, needs_time_in_force=False, has_stop=False),
+    "MARKET": Kind(pb.ORD_TYPE_MARKET, has_price=False, needs_time_in_force=False, has_stop=False),
+    "STOP_LOSS": Kind(pb.ORD_TYPE_STOP, has_price=False, needs_time_in_force=False, has_stop=True),
+    "STOP_LOSS_LIMIT": Kind(pb.ORD_TYPE_STOP_LIMIT, has_price=True, needs_time_in_force=True, has_stop=True),
 }
 
 
@@ -69,6 +76,7 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
         text_id=parameters.optional("newClientOrderId") or drawn_id,
         post_only=name == "LIMIT_MAKER",
         display_quantity=parameters.optional("icebergQty"),
+        min_quantity=parameters.optional("minQty"),
     )
     _set_time_in_force(order, kind, parameters)
     _set_price(order, kind, parameters)
@@ -87,10 +95,8 @@ def _quantity(parameters: Parameters) -> str:
 
 def _set_time_in_force(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
     order.time_in_force = pb.TIME_IN_FORCE_IOC if order.ord_type == pb.ORD_TYPE_MARKET else pb.TIME_IN_FORCE_GTC
-    if not kind.has_time_in_force:
-        # Clients send the usual one with every order.
-        if parameters.optional("timeInForce") not in ("", "GTC"):
-            raise ApiError(-1114, "TimeInForce parameter sent when not required.")
+    # Clients send the usual one with every order.
+    if not kind.needs_time_in_force and parameters.optional("timeInForce") in ("", "GTC"):
         return
     order.time_in_force = parameters.choice("timeInForce", _TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
@@ -102,21 +108,32 @@ def _set_price(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
     if parameters.has("pegPriceType"):
         if not kind.has_price:
             raise not_allowed("pegPriceType")
-        order.peg = parameters.choice("pegPriceType", _PEGS, ApiError(-1130, "Invalid pegPriceType."))
+        _set_peg(order, parameters)
     elif kind.has_price and not order.price:
         raise missing("price")
     if order.price and not kind.has_price:
         raise not_allowed("price")
 
 
+def _set_peg(order: pb.NewOrder, parameters: Parameters) -> None:
+    order.peg = parameters.choice("pegPriceType", _PEGS, ApiError(-1130, "Invalid pegPriceType."))
+    # Not Binance's pegOffsetValue, which counts the levels of the book.
+    order.peg_offset = parameters.optional("pegOffsetAmount")
+    if parameters.has("pegFloating"):
+        order.floating = parameters.choice("pegFloating", _BOOLEANS, missing("pegFloating"))
+
+
 def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
+    sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
+    if sent and not kind.has_stop:
+        raise not_allowed(sent[0])
+    if kind.has_stop and len(sent) != 1:
+        text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
+        raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.")
     order.stop_price = parameters.optional("stopPrice")
-    points = parameters.number("trailingDelta", 0, low=1, high=10_000)
-    if not kind.has_stop and (order.stop_price or points):
-        raise not_allowed("stopPrice" if order.stop_price else "trailingDelta")
-    if kind.has_stop and bool(order.stop_price) is bool(points):
-        raise ApiError(-1128, "Combination of optional parameters invalid: send either 'stopPrice' or 'trailingDelta'.")
-    if points:
+    if parameters.has("trailingAmount"):
+        order.trail = f"{parameters.decimal('trailingAmount'):f}"
+    if points := parameters.number("trailingDelta", 0, low=1, high=10_000):
         order.trail = f"{points // 100}.{points % 100:02}%"
 
 
