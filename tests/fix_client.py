@@ -83,7 +83,7 @@ class FixClient:
         for number in range(first, self.next_out):
             kind, sent_at, fields = self.sent[number]
             header = [*self.header, (34, number), (43, "Y"), (52, now), (122, sent_at)]
-            if kind in "012345A":
+            if kind in set("012345A"):
                 self._write("4", [*header, (123, "Y"), (36, number + 1)])
             else:
                 self._write(kind, [*header, *fields])
@@ -94,7 +94,7 @@ class FixClient:
         while len(found) < count:
             message = self.next()
             assert message is not None, "the connection has ended"
-            if message.type not in "01245A":
+            if message.type not in set("01245A"):
                 self.messages.append(message)
                 found.append(message)
         return found

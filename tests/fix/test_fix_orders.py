@@ -41,6 +41,8 @@ def test_an_order_without_a_time_in_force_ends_with_the_day():
         ({"t40": "P", "t18": "M", "t835": "1"}, {"ord_type": pb.ORD_TYPE_LIMIT, "peg": pb.PEG_MIDPOINT}),
         ({"t40": "P", "t18": "R", "t835": "1", "t211": "-1"}, {"peg": pb.PEG_PRIMARY, "floating": False}),
         ({"t40": "P", "t18": "R", "t835": "0", "t211": "-1"}, {"peg_offset": "-1", "floating": True}),
+        ({"t40": "P", "t18": "6 R", "t835": "1"}, {"peg": pb.PEG_PRIMARY, "post_only": True}),
+        ({"t40": "P", "t18": "M 6", "t835": "1"}, {"peg": pb.PEG_MIDPOINT, "post_only": True}),
         ({"t40": "P", "t18": "P"}, {"peg": pb.PEG_MARKET, "floating": True}),
         ({"t40": "2", "t59": "6", "t126": "20270101-12:00:00"}, {"expire_time": parse_time("20270101-12:00:00")}),
         ({"t40": "2", "t59": "6", "t432": "20270101"}, {"expire_time": parse_time("20270102-00:00:00")}),

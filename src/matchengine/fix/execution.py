@@ -26,6 +26,8 @@ from matchengine.v1 import exchange_pb2 as pb
 _LOOKS: Final = 5
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
+#: The types of messages that become commands.
+_COMMANDS: Final = frozenset("DFGq")
 #: Reports that are not in the feed of the account.
 _REJECTIONS: Final = ("8", "9")
 #: By which report an order and a replacement are answered, and the tag of the client id in it.  The report of a
@@ -90,7 +92,7 @@ class MessageExecutor:
     async def _rejection(self, message: Message, reason: str) -> OutgoingMessage:
         now = time.time_ns()
         if message.type == "D":
-            body = reports.rejected_order(message, self._account, reason, self._exec_id(now), now)
+            body = reports.rejected_order(message, self._account, reason, self.new_id(), now)
             return OutgoingMessage(reports.EXECUTION_REPORT, body)
         if message.type == "q":
             return self._mass_canceled(message, 0, reason)
@@ -102,13 +104,13 @@ class MessageExecutor:
     def _mass_canceled(self, message: Message, count: int | None, reason: str) -> OutgoingMessage:
         now = time.time_ns()
         return OutgoingMessage(
-            reports.MASS_CANCEL_REPORT, reports.mass_canceled(message, count, reason, self._exec_id(now), now)
+            reports.MASS_CANCEL_REPORT, reports.mass_canceled(message, count, reason, self.new_id(), now)
         )
 
-    def _exec_id(self, now: int) -> str:
+    def new_id(self) -> str:
         """An id for what is not in the feed of the account."""
         self._count += 1
-        return f"{now}-{self._count}"
+        return f"{time.time_ns()}-{self._count}"
 
     # --- messages that depend on how an order is now -------------------------------------------
 
@@ -184,6 +186,16 @@ class MessageExecutor:
         traded = self._reports.traded(order.order_id)
         return traded is not None and traded.quantity == order.cum_qty
 
+    async def statuses(self, orders: Iterable[pb.OrderResponse]) -> list[OutgoingMessage]:
+        """How orders are that were read just now; those that have traded meanwhile are read again."""
+        await self._until_told()
+        found = []
+        for order in orders:
+            is_outdated = self._reports.traded(order.order_id) is not None and not self._has_told(order)
+            newer = await self._told_order(order.text_id or str(order.cl_ord_id)) if is_outdated else None
+            found.append(self.status(newer or order, None))
+        return found
+
     def status(self, order: pb.OrderResponse, request: Message | None) -> OutgoingMessage:
         """How an order is now; its average price is 0 if the reports have not told exactly its trades."""
         traded = self._reports.traded(order.order_id)
@@ -194,9 +206,9 @@ class MessageExecutor:
 
 def is_plain(message: Message) -> bool:
     """Whether a message can be executed without a look at the orders."""
-    return not (
-        message.is_known or message.type == "H" or (message.type == "G" and message.get(99)) or _is_repeated(message)
-    )
+    if message.is_known or message.type not in _COMMANDS:
+        return False
+    return not ((message.type == "G" and message.get(99)) or _is_repeated(message))
 
 
 def together(waiting: Iterable[Message]) -> list[Message]:

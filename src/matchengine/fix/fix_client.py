@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.fix.dictionary import WHOLE
 from matchengine.fix.fix_session import FixSession
-from matchengine.fix.market_data import MARKET_DATA_REQUEST, MarketData
-from matchengine.fix.messages import DICTIONARY
+from matchengine.fix.market_data import MarketData
+from matchengine.fix.messages import DICTIONARY, MARKET_DATA
 from matchengine.fix.session_log import SessionLog, SessionLostError
 from matchengine.fix.trader import FixTrader
 
@@ -211,9 +211,9 @@ class FixClient:
         if self._seat is None or self._trader is None:
             return
         for message in messages:
-            if message.type == MARKET_DATA_REQUEST:
+            if message.type in MARKET_DATA:
                 self._seat.market_data.receive(message)
-        self._trader.receive([message for message in messages if message.type != MARKET_DATA_REQUEST])
+        self._trader.receive([message for message in messages if message.type not in MARKET_DATA])
         if self._trader.session.lacks_some:
             self._trader.session.lacks_some = False
             self._seat.following.cancel()

@@ -4,7 +4,20 @@ from __future__ import annotations
 
 from typing import Final
 
-from matchengine.fix.dictionary import DATE, DECIMAL, FLAG, TIME, WHOLE, Dictionary, Group, Layout, at_most, one_of
+from matchengine.fix.dictionary import (
+    DATE,
+    DECIMAL,
+    FLAG,
+    TIME,
+    WHOLE,
+    WRONG_VALUE,
+    Dictionary,
+    Format,
+    Group,
+    Layout,
+    at_most,
+    one_of,
+)
 
 #: Who stands behind an order; it has no effect here.
 _PARTIES: Final = {453: Group(448, frozenset({447, 452}))}
@@ -21,10 +34,10 @@ SYMBOLS: Final = (146, Group(55, _INSTRUMENT))
 _NAME: Final = at_most(64)
 
 FIELDS: Final = {
-    **dict.fromkeys((11, 41, 55, 115, 116, 128, 129, 144, 145, 262, 790), _NAME),
+    **dict.fromkeys((11, 41, 55, 115, 116, 128, 129, 144, 145, 262, 320, 324, 568, 581, 584, 710, 790), _NAME),
     7: WHOLE,
     16: WHOLE,
-    18: one_of("6 a R P M"),
+    18: Format("[6aRPM]|6 [RPM]|[RPM] 6", WRONG_VALUE),
     21: one_of("1 2 3"),
     34: WHOLE,
     36: WHOLE,
@@ -52,12 +65,17 @@ FIELDS: Final = {
     263: one_of("0 1 2"),
     264: WHOLE,
     265: one_of("0 1"),
-    266: one_of("Y"),
+    266: FLAG,
     267: WHOLE,
-    269: one_of("0 1 2"),
+    269: one_of("0 1 2 4 7 8 B"),
     432: DATE,
     453: WHOLE,
     530: one_of("1 7"),
+    559: one_of("0 4"),
+    569: one_of("0 1"),
+    585: one_of("1 7"),
+    715: DATE,
+    724: one_of("0"),
     835: one_of("0 1"),
     836: one_of("0 1"),
     8013: FLAG,
@@ -86,6 +104,18 @@ ORDERS: Final = {
     "q": Layout((11, 530, 60), _INSTRUMENT | {1, 54, 55, 58}),
 }
 
-MARKET_DATA: Final = {"V": Layout((262, 263, 264, 267, 146), frozenset({265, 266}), dict([ENTRY_TYPES, SYMBOLS]))}
+#: Questions with many answers: instruments, open orders, trades and positions.
+QUERIES: Final = {
+    "x": Layout((320, 559), _INSTRUMENT | {55, 58, 263}),
+    "AF": Layout((584, 585), _INSTRUMENT | {1, 54, 55}, _PARTIES),
+    "AD": Layout((568, 569), _INSTRUMENT | {11, 37, 54, 55, 58, 263}, _PARTIES),
+    "AN": Layout((710, 724, 1, 581, 715, 60), _INSTRUMENT | {55, 58, 263}, _PARTIES),
+}
 
-DICTIONARY: Final = Dictionary({**SESSION, **ORDERS, **MARKET_DATA}, FIELDS)
+#: What a client can subscribe to.
+MARKET_DATA: Final = {
+    "V": Layout((262, 263, 264, 267, 146), frozenset({265, 266}), dict([ENTRY_TYPES, SYMBOLS])),
+    "e": Layout((324, 55, 263), _INSTRUMENT),
+}
+
+DICTIONARY: Final = Dictionary({**SESSION, **ORDERS, **QUERIES, **MARKET_DATA}, FIELDS)

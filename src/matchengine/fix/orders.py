@@ -34,7 +34,7 @@ _TIMES_IN_FORCE: Final = {
 }
 #: OrdType (40): an order whose price follows another one.
 _PEGGED: Final = "P"
-#: ExecInst (18).
+#: ExecInst (18), which may have the first of these beside a peg.
 _POST_ONLY: Final = "6"
 _PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
 _TRAILING: Final = "a"
@@ -44,11 +44,16 @@ _FIXED: Final = "1"
 _BASIS_POINTS: Final = "1"
 
 
-def command_of(message: Message, account: int) -> pb.Command:
-    """The command for a checked message of the types D, F, G or q."""
+def check_account(message: Message, account: int) -> None:
+    """Refuse a message that names another account."""
     named = message.get(1)
     if named and named != str(account):
         raise ValueError(f"Account(1) {named[:40]!r} is not {account}, the account of this session")
+
+
+def command_of(message: Message, account: int) -> pb.Command:
+    """The command for a checked message of the types D, F, G or q."""
+    check_account(message, account)
     # Messages are filled in place, because they would be copied into their command.
     command = pb.Command(account=account, symbol=message.get(55))
     if message.type == "D":
@@ -75,7 +80,7 @@ def _fill_order(order: pb.NewOrder, message: Message) -> None:
         order.ord_type = _ORD_TYPES[message.get(40)]
         order.stop_price = message.get(99)
     if message.get(18):
-        order.post_only = message.get(18) == _POST_ONLY
+        order.post_only = _POST_ONLY in message.get(18)
     if message.get(110):
         order.min_quantity = message.get(110)
     if message.get(111):
@@ -89,7 +94,7 @@ def _fill_order(order: pb.NewOrder, message: Message) -> None:
 
 def _fill_pegged(order: pb.NewOrder, message: Message) -> None:
     """An order whose price comes from the best prices, or whose stop price follows the trades."""
-    how, offset = message.get(18), message.get(211)
+    how, offset = message.get(18).replace(_POST_ONLY, "").strip(), message.get(211)
     is_fixed = message.get(835) == _FIXED
     is_trailing = how == _TRAILING and bool(offset) and not is_fixed
     if message.get(40) != _PEGGED or message.get(99) or not (is_trailing or how in _PEGS):
@@ -125,7 +130,7 @@ def _fill_replacement(change: pb.ReplaceOrder, message: Message) -> None:
     change.text_id = message.get(11)
     change.price = message.get(44)
     change.quantity = _quantity(message)
-    change.post_only = message.get(18) == _POST_ONLY
+    change.post_only = _POST_ONLY in message.get(18)
 
 
 def _mass_cancel(message: Message) -> pb.CancelAll:

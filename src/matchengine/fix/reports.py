@@ -243,6 +243,12 @@ def order_status(order: pb.OrderResponse, request: Message | None, account: int,
     return [*body, (151, order.leaves_qty or 0), (14, order.cum_qty or 0), (6, average), (60, format_time(now))]
 
 
+def no_order(request: Message, now: int) -> Body:
+    """The ExecutionReport which says that no order is open.  Without a side in the request, it has "undisclosed"."""
+    body: Body = [(37, "NONE"), (17, 0), (150, _STATUS), (39, "8"), (55, request.get(55) or "[N/A]")]
+    return [*body, (54, request.get(54) or 7), (151, 0), (14, 0), (6, 0), (60, format_time(now))]
+
+
 def _status_of(order: pb.OrderResponse) -> str:
     """OrdStatus (39); an order that is not known counts as rejected."""
     return order.ord_status or "8"

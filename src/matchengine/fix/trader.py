@@ -25,6 +25,8 @@ from matchengine.fix.client_connection import ClientConnection
 from matchengine.fix.codec import Message
 from matchengine.fix.execution import MessageExecutor, OutgoingMessage, is_plain, together
 from matchengine.fix.fix_session import SECOND, FixSession
+from matchengine.fix.messages import QUERIES
+from matchengine.fix.queries import Queries
 from matchengine.fix.reports import OrderReports
 from matchengine.fix.session_log import SessionLog, SessionLostError
 from matchengine.v1 import exchange_pb2 as pb
@@ -84,6 +86,7 @@ class FixTrader:
         self._on_change = on_change
         self._reports = OrderReports()
         self._execution = MessageExecutor(self._execute, reader, self._reports, self._caught_up)
+        self._queries = Queries(reader, self._execution)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
         #: The position of the last report in the account's feed.
@@ -295,6 +298,8 @@ class FixTrader:
             self._taken = len(some)
             if is_plain(some[0]):
                 answers = await self._execution.execute(some)
+            elif some[0].type in QUERIES:
+                answers = await self._queries.answer(some[0])
             else:
                 answers = await self._execution.look_and_execute(some[0])
             was_busy = self.is_busy

@@ -1,0 +1,144 @@
+"""Answers the questions of a client about instruments, and about the orders, trades and positions of its account.
+
+Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MOST_ANSWERS
+answers, because they are sent together and a client may leave only so much unread.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from matchengine.client.exchange import ExchangeReader
+from matchengine.fix import reports
+from matchengine.fix.codec import Message
+from matchengine.fix.execution import MessageExecutor, OutgoingMessage
+from matchengine.fix.fix_session import BUSINESS_REJECT, business_reject
+from matchengine.fix.orders import check_account
+from matchengine.fix.reports import Body
+from matchengine.fix.times import format_time
+from matchengine.v1 import exchange_pb2 as pb
+
+_SECURITY_LIST: Final = "y"
+_POSITIONS_ACK: Final = "AO"
+_POSITION_REPORT: Final = "AP"
+_TRADES_ACK: Final = "AQ"
+_TRADE_REPORT: Final = "AE"
+
+_MOST_ANSWERS: Final = 5_000
+#: Instruments in one message.
+_FRAGMENT: Final = 100
+#: SecurityRequestResult (560) and PosReqResult (728).
+_VALID: Final = 0
+_NOTHING_FOUND: Final = 2
+
+
+class Queries:
+    """Answers for the reader's account; ``executor`` knows what the client has heard of its orders."""
+
+    def __init__(self, reader: ExchangeReader, executor: MessageExecutor) -> None:
+        self._reader = reader
+        self._executor = executor
+
+    async def answer(self, request: Message) -> list[OutgoingMessage]:
+        """The answers to a checked message of a type in :data:`matchengine.fix.messages.QUERIES`."""
+        try:
+            check_account(request, self._reader.account)
+        except ValueError as error:
+            return _refusal(request, str(error))
+        if request.get(263) not in ("", "0"):
+            return _refusal(request, "this request has no subscription: SubscriptionRequestType(263) has to be 0")
+        if (request.get(585) == "1" or request.get(559) == "0") and not request.get(55):
+            return _refusal(request, "Symbol(55) is missing")
+        answer = {"x": self._instruments, "AF": self._orders, "AD": self._trades, "AN": self._positions}[request.type]
+        return await answer(request)
+
+    async def _instruments(self, request: Message) -> list[OutgoingMessage]:
+        listed = [each for each in (await self._reader.instruments()).instruments if not each.delisted]
+        found = [each for each in listed if request.get(55) in ("", each.symbol)]
+        name = (320, request.get(320))
+        if not found:
+            return [OutgoingMessage(_SECURITY_LIST, [name, (322, self._executor.new_id()), (560, _NOTHING_FOUND)])]
+        answers = []
+        for first in range(0, len(found), _FRAGMENT):
+            some = found[first : first + _FRAGMENT]
+            body: Body = [name, (322, self._executor.new_id()), (560, _VALID), (393, len(found))]
+            body += [(893, _flag(some[-1] is found[-1])), (146, len(some))]
+            for each in some:
+                # FIX 4.4 has no field for the tick size.
+                body += [(55, each.symbol), (561, each.lot_size), (58, f"tick size {each.tick_size}")]
+            answers.append(OutgoingMessage(_SECURITY_LIST, body))
+        return answers
+
+    async def _orders(self, request: Message) -> list[OutgoingMessage]:
+        found = [order for order in await self._reader.open_orders() if _is_meant(request, order)]
+        if len(found) > _MOST_ANSWERS:
+            return _refusal(request, f"more than {_MOST_ANSWERS} orders are open; name a Symbol(55) and a Side(54)")
+        name = (584, request.get(584))
+        if not found:
+            body = [*reports.no_order(request, time.time_ns()), name, (911, 0), (912, "Y")]
+            return [OutgoingMessage(reports.EXECUTION_REPORT, body)]
+        statuses = await self._executor.statuses(found)
+        for status in statuses:
+            status.body.extend([name, (911, len(found)), (912, _flag(status is statuses[-1]))])
+        return statuses
+
+    async def _trades(self, request: Message) -> list[OutgoingMessage]:
+        """The trades among the latest reports of the account."""
+        first = max(1, await self._reader.last_report() - _MOST_ANSWERS + 1)
+        page = await self._reader.executions(first=first, limit=_MOST_ANSWERS)
+        found = [report for report in page.reports if _is_meant(request, report)]
+        name = (568, request.get(568))
+        # TradeRequestStatus: reports follow, or this is all.
+        body: Body = [name, (569, request.get(569)), (748, len(found)), (749, _VALID), (750, 0 if found else 1)]
+        if (first := max(first, page.known_from)) > 1:
+            body.append((58, f"the trades before report {first} of the account are left out"))
+        answers = [OutgoingMessage(_TRADES_ACK, body)]
+        for report in found:
+            head: Body = [name, (748, len(found)), (912, _flag(report is found[-1]))]
+            answers.append(OutgoingMessage(_TRADE_REPORT, head + _trade(report)))
+        return answers
+
+    async def _positions(self, request: Message) -> list[OutgoingMessage]:
+        booked = (await self._reader.account_status()).positions
+        found = [each for each in booked if not each.delisted and request.get(55) in ("", each.symbol)]
+        account = self._reader.account
+        shared: Body = [(710, request.get(710)), (727, len(found)), (728, _VALID if found else _NOTHING_FOUND)]
+        # One party is required: the account of the positions.
+        shared += [(453, 1), (448, account), (447, "D"), (452, 38), (1, account), (581, request.get(581))]
+        answers = [OutgoingMessage(_POSITIONS_ACK, [(721, self._executor.new_id()), (729, 0), *shared])]
+        today = format_time(time.time_ns())[:8]
+        for position in found:
+            body: Body = [(721, self._executor.new_id()), (715, today), *shared, *_position(position)]
+            answers.append(OutgoingMessage(_POSITION_REPORT, body))
+        return answers
+
+
+def _is_meant(request: Message, order: pb.OrderResponse | pb.Report) -> bool:
+    """Whether an order has the instrument, the side and the ids that a request names, as far as it does."""
+    values = {55: order.symbol, 54: order.side, 37: order.order_id, 11: order.text_id or order.cl_ord_id}
+    return all(request.get(tag) in ("", str(value)) for tag, value in values.items())
+
+
+def _trade(report: pb.Report) -> Body:
+    """The fields of a TradeCaptureReport, with the ids that the ExecutionReport of the trade has."""
+    name, when = reports.exec_id(report, report.sequence), format_time(report.exchange_time)
+    body: Body = [(571, name), (150, report.exec_type), (17, name), (527, report.trade_id), (570, "Y")]
+    body += [(55, report.symbol), (32, report.last_qty), (31, report.last_px), (75, when[:8]), (60, when)]
+    body += [(552, 1), (54, report.side), (37, report.order_id), (11, report.text_id or report.cl_ord_id)]
+    return [*body, (1, report.account)]
+
+
+def _position(position: pb.Position) -> Body:
+    # The settlement prices are required, but the exchange settles nothing.
+    body: Body = [(55, position.symbol), (730, 0), (731, 2), (734, 0)]
+    body += [(702, 1), (703, "TOT"), (704, position.bought or 0), (705, position.sold or 0)]
+    return [*body, (753, 1), (707, "CASH"), (708, position.cash or 0)]
+
+
+def _refusal(request: Message, text: str) -> list[OutgoingMessage]:
+    return [OutgoingMessage(BUSINESS_REJECT, business_reject(request, 0, text))]
+
+
+def _flag(is_set: bool) -> str:
+    return "Y" if is_set else "N"
