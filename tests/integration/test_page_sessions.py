@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import PAGES, ROOT, Block, blocks_of
 
+from fix_client import FixClient
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -54,6 +56,7 @@ class Session:
         self.folder = folder
         shown = {FIRST, *ADDRESS.findall("".join(block.text for block in self.blocks))} - addresses.keys()
         self.addresses = {**addresses, **dict(zip(sorted(shown), free_addresses(len(shown)), strict=True))}
+        self.fix_address, web_address = free_addresses(2)
         (folder / "ops").symlink_to(ROOT / "ops")
         program = folder / "matchengine"
         program.write_text(f'#!/bin/sh\nexec {sys.executable} -m matchengine.cli.main "$@"\n')
@@ -70,7 +73,8 @@ class Session:
                 "program": str(program),
                 "python": sys.executable,
                 "command_server": str(PRELUDE.with_name("command_server.py")),
-                **dict(zip(("fix_address", "web_address"), free_addresses(2), strict=True)),
+                "fix_address": self.fix_address,
+                "web_address": web_address,
             },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -139,7 +143,20 @@ def test_pages_that_start_nodes(run, page):
 
 
 def test_pages_that_use_the_cluster_of_the_readme(run):
-    addresses = run(README, {}, MARKET).addresses
+    readme = run(README, {}, f"{MARKET}jobs -p %1 >first.pid\n")
     for page, blocks in RUN.items():
         if blocks and page not in WITH_NODES:
-            run(page, addresses)
+            run(page, readme.addresses)
+    trade_without_the_first_node(readme)
+
+
+def trade_without_the_first_node(readme):
+    """The gateway of the README must know the other nodes."""
+    alice = FixClient(readme.fix_address, "ALICE").log_on((141, "Y"))
+    try:
+        os.kill(int((readme.folder / "first.pid").read_text()), signal.SIGKILL)
+        alice.order("later", 1, 1, "1.00")
+        while alice.expect(1)[0].get(11) != "later":
+            pass
+    finally:
+        alice.disconnect()
