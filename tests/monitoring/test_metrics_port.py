@@ -8,8 +8,8 @@ import tracemalloc
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from matchengine import ExchangeClient
-from matchengine.errors import BusyError
+from matchengine import ExchangeClient, ExchangeReader
+from matchengine.errors import BusyError, RefusedError
 from matchengine.service import metrics as metrics_module
 from matchengine.service import metrics_port
 from matchengine.service.metrics import MetricsPage
@@ -63,6 +63,24 @@ def test_the_page_says_what_the_exchange_and_its_log_did(run, exchange):
             assert found[f"{name}_sum",] > 0
         assert found["proposals_pending",] == 0
         assert found["data_bytes",] > 0
+
+    run(scenario())
+
+
+def test_calls_are_counted_by_their_status(run, exchange):
+    async def scenario():
+        async with exchange() as node, ExchangeReader(node.config.address) as reader:
+            await reader.instruments()
+            for refused in (reader.depth("NONE"), anext(reader.trades("NONE"))):
+                with pytest.raises(RefusedError):
+                    await refused
+            found = samples(await MetricsPage(node).make())
+        assert {name[1:]: count for name, count in found.items() if name[0] == "calls_total"} == {
+            ("OK", "matchengine.v1.MarketData/Instruments"): 1,
+            ("NOT_FOUND", "matchengine.v1.MarketData/Depth"): 1,
+            ("NOT_FOUND", "matchengine.v1.Feeds/Trades"): 1,
+        }
+        assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (2, 1, 0)
 
     run(scenario())
 

@@ -15,6 +15,7 @@ from google_crc32c import extend
 from matchengine.engine import Done, Failure, Outcome
 from matchengine.histogram import Histogram
 from matchengine.raft.types import Entry
+from matchengine.runtime.counted_calls import CountedCalls
 from matchengine.sessions import SessionMachine
 from matchengine.state_machine import Execution
 
@@ -67,6 +68,7 @@ class Measurements:
         #: How long the last restore from a snapshot took, in nanoseconds.
         self.restore_ns = 0
         self.answers = AnswersCheck()
+        self.calls = CountedCalls()
 
     def proposal(self, done: Done) -> Done:
         """A callback in the place of ``done`` that also measures; for a proposal that begins now."""

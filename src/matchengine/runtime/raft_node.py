@@ -166,7 +166,8 @@ class RaftNode:
         limits = CallLimits(
             config.client_calls, config.client_open_calls, config.client_memory * 2**20, self.request_memory
         )
-        services = services_of(self._server, Guard(identify, limits))
+        observe = None if self.measurements is None else self.measurements.calls.observe
+        services = services_of(self._server, Guard(identify, limits, observe))
         self._engine.add_to(services)
         for add in self._services:
             add(self, services)

@@ -67,9 +67,13 @@ class Guard:
     """Admits calls to the services of one server: of those whose role suffices, and who keep to the ``limits``.
 
     ``identify`` finds out who calls; without it, there are no certificates and no roles.  Nodes have no limits.
+    ``observe(handler, method)`` wraps the methods for clients outside of the check, so it also sees refused calls.
     """
 
-    def __init__(self, identify: FindIdentity | None, limits: CallLimits) -> None:
+    def __init__(
+        self, identify: FindIdentity | None, limits: CallLimits, observe: Callable[[Any, str], Any] | None = None
+    ) -> None:
+        self._observe = observe
         self._identify = identify
         self._limits = limits
         self._services: set[str] = set()
@@ -109,7 +113,8 @@ class Guard:
 
         # gRPC tells by its kind of function how a method answers.
         guarded = generate if inspect.isasyncgenfunction(behaviour) else answer
-        return make(guarded, handler.request_deserializer, handler.response_serializer)
+        made = make(guarded, handler.request_deserializer, handler.response_serializer)
+        return made if self._observe is None or least is AccessRole.NODE else self._observe(made, method)
 
     async def _authorize(self, request: Any, context: CallContext, method: str, least: LeastRole) -> str:
         """The client whose role suffices; ``""`` if there are no limits for it.  Ends the call if it is not allowed."""

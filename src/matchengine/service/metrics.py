@@ -24,6 +24,7 @@ from matchengine.raft.types import Role
 
 if TYPE_CHECKING:
     from matchengine.engine import EngineStatus
+    from matchengine.runtime.counted_calls import CountedCalls
     from matchengine.runtime.measurements import Measurements
     from matchengine.runtime.raft_node import RaftNode
 
@@ -64,6 +65,7 @@ class MetricsPage:
         families += _of_status(status, self._node.config.timing.tick_ms / 1000)
         if self._node.measurements is not None:
             families += _of_measurements(self._node.measurements)
+            families += _of_calls(self._node.measurements.calls)
         if is_readable:
             families += (_family(m.name, m.text, m.read(), m.label) for m in self._node.metrics)
         return generate_latest(_Families(families))
@@ -147,9 +149,12 @@ def _of_status(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     voters = status.configuration.voters()
     yield _family("has_leader", "Whether this node leads or knows a leader.", bool(status.leader_id))
     yield _family("is_leader", "Whether this node leads.", status.role is Role.LEADER)
+    roles = {role.name.lower(): role is status.role for role in Role}
+    yield _family("role", "1 for the role that this node has.", roles, "role")
     yield _family("term", "The current term.", status.term)
     yield _family("terms_total", "Terms since the start of this node; each began with an election.", status.terms_seen)
     yield _family("voters", "Voters of the cluster, as far as this node knows.", len(voters))
+    yield _family("members", "The same with the members that have no vote.", len(status.configuration.servers))
     yield _family("is_voter", "Whether this node has a vote.", status.id in voters)
     yield _family("first_index", "The oldest entry of this node's log.", status.first_index)
     yield _family("last_index", "The newest entry of this node's log.", status.last_index)
@@ -170,9 +175,22 @@ def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     yield _family("peer_lag_entries", "On the leader: entries that a follower does not have yet.", lags, "peer")
     ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
     yield _family("peer_contact_seconds", "On the leader: time since a follower's last answer.", ages, "peer")
+    waits = {peer.id: peer.unanswered_for * tick_s for peer in status.peers}
+    text = "On the leader: how long entries have been under way to a follower without an answer."
+    yield _family("peer_wait_seconds", text, waits, "peer")
+    sizes = {peer.id: peer.inflight_bytes for peer in status.peers}
+    yield _family("peer_inflight_bytes", "On the leader: the size of these entries.", sizes, "peer")
     installing = {peer.id: peer.mode is Mode.SNAPSHOT for peer in status.peers}
     text = "On the leader: whether a follower gets a snapshot, because the log no longer has what it lacks."
     yield _family("peer_gets_snapshot", text, installing, "peer")
+
+
+def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
+    ended = CounterMetricFamily(_PREFIX + "calls", "gRPC calls of clients that have ended.", labels=["method", "code"])
+    for labels, count in calls.ended.items():
+        ended.add_metric(labels, count)
+    yield ended
+    yield _durations("call_seconds", "How long a call with one request and one answer took.", calls.durations)
 
 
 def _of_measurements(measured: Measurements) -> Iterator[Metric]:
