@@ -104,6 +104,8 @@ async def use(folder, path):
         await has(page, "#bids tr", "99.00")
         await has(page, "#nodes tr", "does not answer")
         await page.locator("#leaders li").nth(1).wait_for()
+        await has(page, "#nodes tr", "✓")
+        assert await page.locator("#cluster-panel").evaluate("panel => panel.scrollWidth") == 390
         assert errors == []
 
         gateway.kill()
