@@ -10,6 +10,7 @@ import pytest
 from matchengine.cli.entry_text import entry_text
 from matchengine.cli.main import main
 from matchengine.exchange.gateway_sessions import SessionAction, SessionChange, pack_changes
+from matchengine.exchange.grants import pack_grants
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.levels import Levels
@@ -56,6 +57,9 @@ TEXTS = {
     command_envelope(SECRET, 9, 4, b'{"put": 1}'): 'command 9 of a session: 10 bytes: {"put": 1}',
     commands_envelope([SessionCommand(SECRET, 1, 0, b"a"), SessionCommand(SECRET + 1, 1, 0, batch(CANCEL))]): (
         "2 commands of sessions: 1 bytes: a; cancel 17, account 9"
+    ),
+    command_envelope(SECRET, 3, 2, pack_grants("alice", [(7, 7), (10, 19)], is_grant=False)): (
+        "command 3 of a session: accounts 7 10-19 revoked from trader alice"
     ),
     open_envelope("desk", SECRET): "session opened for 'desk'",
     keep_alive_envelope(SECRET): "session kept alive",

@@ -35,6 +35,13 @@ def test_options_come_before_variables_and_these_before_the_file(printed):
     assert (found["bootstrap"], found["log"], found["log_level"]) == (True, "json", "info")
 
 
+def test_a_node_does_not_take_the_certificate_of_the_operator(printed, monkeypatch):
+    monkeypatch.setenv("MATCHENGINE_TLS", "certs/root")
+    settings = 'id = "a"\ndata_dir = "d"\ntls = "certs/a"'
+    assert tomllib.loads(printed(settings))["tls"] == "certs/a"
+    assert tomllib.loads(printed(settings, {"TLS": "certs/b"}))["tls"] == "certs/b"
+
+
 def test_what_is_printed_is_a_file_with_the_same_settings(printed):
     settings = printed('id = "a\\"\\u001b\\U000e0001"\ndata_dir = "d"\nprofile = "hashicorp"\nbootstrap = true')
     assert tomllib.loads(settings)["id"] == 'a"\x1b\U000e0001'

@@ -302,7 +302,8 @@ def test_status_tells_the_feature_levels(capsys):
     levels = {"active_levels": FeatureLevels(library=1), "newest_levels": FeatureLevels(library=1, machine=2)}
     found = see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", **levels)], "b:1": [ours(9, b"y")]}), "a:1")
     assert [(node.level, node.newest_level) for node in found.nodes] == [("1.0", "1.2"), ("", "")]
-    assert cluster._levels_line(found) == "feature level 1.0; executed up to 1.2 by n; - by n"
+    assert cluster._levels_line(found) == "feature level 1.0; executed up to 1.2 by n"
+    assert cluster._levels_line(see(ScriptedAdmin({"b:1": [ours(9, b"y")]}), "b:1")) == "feature level unknown"
 
 
 class ScriptedLeader(ClusterServicer):

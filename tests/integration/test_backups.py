@@ -53,11 +53,10 @@ def scripts():
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0
-    (tmp_path / "backups").mkdir()
     nightly, drill = scripts()
     shell(nightly, {"127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053": node.address})
     (address,) = free_addresses(1)
-    assert "ACME" in shell(drill, {"127.0.0.1:50099": address})
+    assert "ACME" in shell(f"export MATCHENGINE_TLS=certs/root\n{drill}", {"127.0.0.1:50099": address})
     assert not (tmp_path / "drill").exists()
 
 

@@ -163,9 +163,10 @@ def _levels_line(found: ClusterStatus) -> str:
     ahead = max(found.nodes, key=lambda node: node.applied_index if node.level else -1, default=None)
     by_level: dict[str, list[str]] = {}
     for node in found.nodes:
-        by_level.setdefault(node.newest_level or "-", []).append(node.id or node.address)
+        if node.newest_level:
+            by_level.setdefault(node.newest_level, []).append(node.id or node.address)
     newest = "; ".join(f"{level} by {', '.join(names)}" for level, names in by_level.items())
-    line = f"feature level {ahead.level if ahead and ahead.level else '-'}; executed up to {newest}"
+    line = f"feature level {ahead.level}; executed up to {newest}" if ahead and ahead.level else "feature level unknown"
     return fill(printable(line), 80, subsequent_indent="  ")
 
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from matchengine.exchange.grants import AccountRange, unpack_grants
 from matchengine.exchange.layout import (
     BATCH_HEADER,
     COMMAND,
     INSTRUMENT,
+    KIND_GRANTS,
     KIND_INSTRUMENT,
     KIND_ORDERS,
     KIND_RULES,
@@ -86,11 +88,18 @@ def _command_text(command: bytes) -> str:
         return _raw(command)
     if kind == KIND_INSTRUMENT and len(body) > INSTRUMENT.size:
         return f"instrument {body[INSTRUMENT.size :].decode(errors='replace')}"
+    if kind == KIND_GRANTS and (grants := unpack_grants(command, count)):
+        return _grants_text(*grants)
     if kind == KIND_SESSIONS:
         return f"sessions of gateways: {count} changes"
     if kind in (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS) and len(body) >= count * COMMAND.size:
         return _orders_text(body[: count * COMMAND.size])
     return _raw(command)
+
+
+def _grants_text(trader: str, ranges: list[AccountRange], is_grant: bool) -> str:
+    accounts = " ".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
+    return f"accounts {accounts} {'granted to' if is_grant else 'revoked from'} trader {trader}"
 
 
 def _orders_text(records: bytes) -> str:

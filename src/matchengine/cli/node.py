@@ -12,7 +12,7 @@ from cyclopts import App, Parameter
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
-from matchengine.cli.options import Tls, Whole, whole
+from matchengine.cli.options import Whole, whole
 from matchengine.cli.reload import reload_settings
 from matchengine.cli.serving import run_process
 from matchengine.cli.settings import Variables, as_toml, settings_file
@@ -44,7 +44,7 @@ def node(
     feature_level: str = "",
     order_entry: str = "",
     metrics: str = "",
-    tls: Tls = "",
+    tls: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
     connections: Whole = 4096,
     client_orders: Whole = 0,
@@ -97,6 +97,8 @@ def node(
         host:port for binary order entry over TCP, for example 127.0.0.1:7001. Without it there is only gRPC.
     metrics
         host:port at which Prometheus reads the node's metrics, for example 127.0.0.1:9101; see docs/monitoring.md.
+    tls
+        Folder with the certificate of this node, as `matchengine cert node` makes it. Without it, nothing is encrypted.
     insecure
         Listen beyond the loopback interface without `--tls`: anyone who can reach the node can trade.
     connections

@@ -48,6 +48,19 @@ def pack_grants(trader: str, ranges: Iterable[AccountRange], *, is_grant: bool) 
     )
 
 
+def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bool] | None:
+    """The arguments of :func:`pack_grants` for a batch with ``count`` ranges; None if it is malformed."""
+    names = BATCH_HEADER.size + _HEAD.size
+    if len(batch) < names:
+        return None
+    is_grant, length = _HEAD.unpack_from(batch, BATCH_HEADER.size)
+    name, records = batch[names : names + length], batch[names + length :]
+    if is_grant > 1 or not _is_name(name) or len(records) != count * _RANGE.size:
+        return None
+    named = list(_RANGE.iter_unpack(records))
+    return None if any(first > last for first, last in named) else (name.decode(), named, bool(is_grant))
+
+
 class Grants:
     """The accounts of each trader, as ranges in rising order that do not touch."""
 
@@ -72,17 +85,10 @@ class Grants:
 
     def execute(self, batch: bytes, count: int, level: int, *, is_restored: bool = False) -> Reason:
         """Grant or revoke ``count`` ranges; the reason of a refusal, which changes nothing, or NONE."""
-        names = BATCH_HEADER.size + _HEAD.size
-        if len(batch) < names:
+        found = unpack_grants(batch, count)
+        if found is None:
             return Reason.MALFORMED_BATCH
-        is_grant, length = _HEAD.unpack_from(batch, BATCH_HEADER.size)
-        name, records = batch[names : names + length], batch[names + length :]
-        if is_grant > 1 or not _is_name(name) or len(records) != count * _RANGE.size:
-            return Reason.MALFORMED_BATCH
-        named = list(_RANGE.iter_unpack(records))
-        if any(first > last for first, last in named):
-            return Reason.MALFORMED_BATCH
-        trader = name.decode()
+        trader, named, is_grant = found
         before = self._ranges.get(trader, [])
         # To revoke accounts is to add them to those that the trader does not have.
         after = _joined(before + named) if is_grant else _others(_joined(_others(before) + named))
