@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Sequence
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
@@ -14,6 +15,9 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.config import check_address, is_loopback
 from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.fix.gateway import FixGateway, GatewayConfig
+
+#: New objects between two collections.  With Python's 700, the messages under way are visited again and again.
+_GC_THRESHOLD: Final = 50_000
 
 
 def fix(
@@ -71,6 +75,7 @@ def fix(
         )
     if until_eof:
         stop_at_eof()
+    gc.set_threshold(_GC_THRESHOLD)
     run(_serve(GatewayConfig(listen, comp_id, accounts, addresses, tls, client_tls)))
     return Exit.OK
 

@@ -10,6 +10,7 @@ has begun also asks for messages that were processed there, because their answer
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -119,9 +120,11 @@ class FixSession:
         self._ids = f"49={own_id}\x0156={peer_id}\x01"
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
-        self._sent: dict[int, SentMessage] = {}
+        self._sent: deque[SentMessage] = deque()
         self._heartbeat = 0
         self._heard = self._spoke = 0
+        #: ``_spoke`` as a text, which the messages of one moment share.
+        self._sending_time = format_time(0)
         #: When the TestRequest was sent that a silent side has to answer, or 0.
         self._tested = 0
         #: When a Logout was sent that has no answer yet, or 0.
@@ -231,16 +234,16 @@ class FixSession:
 
     def send_packed(self, kind: str, body: str, now: int, *, is_kept: bool = False) -> None:
         """As :meth:`send`, with packed fields."""
-        number, time = self.next_out, format_time(now)
+        if now != self._spoke:
+            self._spoke, self._sending_time = now, format_time(now)
+        number, time = self.next_out, self._sending_time
         self.next_out += 1
         if is_kept:
-            self._sent[number] = SentMessage(number, kind, time, body)
+            self._sent.append(SentMessage(number, kind, time, body))
             self.last_kept = number
             if len(self._sent) > MOST_KEPT:
-                self.forgotten = next(iter(self._sent))
-                del self._sent[self.forgotten]
+                self.forgotten = self._sent.popleft().number
         self._write(kind, number, time, body)
-        self._spoke = now
 
     def ask_whether_read(self, now: int) -> None:
         """Ask whether the other side has read everything before this message; ``read`` will tell."""
@@ -256,9 +259,9 @@ class FixSession:
         """Send the kept messages from ``first`` to ``last`` again, and a gap fill for each row of others."""
         time = format_time(now)
         gap = first
-        for number in sorted(number for number in self._sent if first <= number <= last):
+        for message in (each for each in self._sent if first <= each.number <= last):
+            number = message.number
             self._fill_gap(gap, number, time)
-            message = self._sent[number]
             self._write(message.kind, number, time, pack([(43, "Y"), (122, message.sending_time)]) + message.body)
             gap = number + 1
         self._fill_gap(gap, last + 1, time)
@@ -305,7 +308,8 @@ class FixSession:
         if self._left and message.type not in (LOGOUT, RESEND_REQUEST):
             return []
         number = int(text)
-        is_free = message.type in (LOGOUT, RESEND_REQUEST) or _is_reset(message)
+        is_reset = _is_reset(message)
+        is_free = is_reset or message.type in (LOGOUT, RESEND_REQUEST)
         if number > self.next_in and not is_free:
             self._wait_for_earlier(number, message, now)
             return []
@@ -313,7 +317,7 @@ class FixSession:
             self._end_too_low(number, now)
             return []
         problem = self._problem(message, now)
-        is_next = number == self.next_in and not _is_reset(message)
+        is_next = number == self.next_in and not is_reset
         if problem is not None:
             self.next_in += is_next
             self.reject(message, problem, now)
@@ -437,10 +441,11 @@ class FixSession:
 
     def _header_problem(self, message: Message, now: int) -> Problem | None:
         """What is wrong with the sender, the receiver or the time of a message whose fields are correct."""
-        if message.get(49) != self.peer_id or message.get(56) != self.own_id:
+        values = message.values
+        if values[49] != self.peer_id or values[56] != self.own_id:
             return Problem(COMP_ID)
-        time = parse_time(message.get(52))
-        if abs(now - time) > _ACCURACY or (message.get(43) == "Y" and parse_time(message.get(122)) > time):
+        time = parse_time(values[52])
+        if abs(now - time) > _ACCURACY or (values.get(43) == "Y" and parse_time(values[122]) > time):
             return Problem(SENDING_TIME)
         return None
 

@@ -55,7 +55,8 @@ def command_of(message: Message, account: int) -> pb.Command:
     """The command for a checked message of the types D, F, G or q."""
     check_account(message, account)
     # Messages are filled in place, because they would be copied into their command.
-    command = pb.Command(account=account, symbol=message.get(55))
+    command = pb.Command()
+    command.account, command.symbol = account, message.get(55)
     if message.type == "D":
         _fill_order(command.new_order, message)
     elif message.type == "F":
@@ -68,26 +69,28 @@ def command_of(message: Message, account: int) -> pb.Command:
 
 
 def _fill_order(order: pb.NewOrder, message: Message) -> None:
-    order.text_id = message.get(11)
-    order.symbol = message.get(55)
+    values = message.values
+    order.text_id = values[11]
+    order.symbol = values[55]
     order.side = _side(message)
     order.quantity = _quantity(message)
-    order.price = message.get(44)
-    order.time_in_force = _TIMES_IN_FORCE[message.get(59)]
-    if message.get(40) == _PEGGED or message.get(18) not in ("", _POST_ONLY) or message.get(211):
+    order.price = values.get(44, "")
+    order.time_in_force = time_in_force = _TIMES_IN_FORCE[values.get(59, "")]
+    if values[40] == _PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
         _fill_pegged(order, message)
     else:
-        order.ord_type = _ORD_TYPES[message.get(40)]
-        order.stop_price = message.get(99)
-    if message.get(18):
-        order.post_only = _POST_ONLY in message.get(18)
-    if message.get(110):
-        order.min_quantity = message.get(110)
-    if message.get(111):
-        order.display_quantity = message.get(111)
-    if order.time_in_force == pb.TIME_IN_FORCE_GTD:
+        order.ord_type = _ORD_TYPES[values[40]]
+    if 99 in values:
+        order.stop_price = values[99]
+    if 18 in values:
+        order.post_only = _POST_ONLY in values[18]
+    if 110 in values:
+        order.min_quantity = values[110]
+    if 111 in values:
+        order.display_quantity = values[111]
+    if time_in_force == pb.TIME_IN_FORCE_GTD:
         order.expire_time = _expire_time(message)
-    elif message.get(126) or message.get(432):
+    elif 126 in values or 432 in values:
         # The order could live longer than its sender wants.
         raise ValueError("ExpireTime(126) and ExpireDate(432) need a TimeInForce(59) 6")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from decimal import Decimal, localcontext
+from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.fix.codec import Message
@@ -67,7 +68,8 @@ class OrderReports:
         """The packed fields of an ExecutionReport for the report at a position of the account's feed."""
         # Written as one text, because the gateway makes more of these than of everything else together.
         kind, order_id, leaves, traded = report.exec_type, report.order_id, report.leaves_qty, report.cum_qty
-        status, price, time = report.ord_status, report.price, report.exchange_time
+        status, price = report.ord_status, report.price
+        id_ending, time = _times(report.exchange_time)
         is_over = not leaves.strip("0.")
         has_traded = bool(traded.strip("0."))
         more = ""
@@ -93,9 +95,9 @@ class OrderReports:
         if report.reason:
             more += f"58={report.reason}\x01"
         return (
-            f"37={order_id}\x0117={exec_id(report, position)}\x01150={kind}\x0139={status}\x01{self._names(report)}"
+            f"37={order_id}\x0117={position}{id_ending}\x01150={kind}\x0139={status}\x01{self._names(report)}"
             f"1={report.account}\x0155={report.symbol}\x0154={report.side}\x01{more}"
-            f"151={leaves}\x0114={traded}\x016={average}\x0160={format_time(time)}\x01"
+            f"151={leaves}\x0114={traded}\x016={average}\x0160={time}\x01"
         )
 
     def _next_average(self, report: pb.Report, *, is_over: bool) -> str:
@@ -165,7 +167,14 @@ def exec_id(report: pb.Report, position: int) -> str:
 
     A cluster that was restored from a backup gives positions a second time, but at another time.
     """
-    return f"{position}-{report.exchange_time}"
+    return f"{position}{_times(report.exchange_time)[0]}"
+
+
+# All reports of a batch have the same time.
+@lru_cache(maxsize=64)
+def _times(exchange_time: int) -> tuple[str, str]:
+    """The end of an ExecID, and TransactTime (60)."""
+    return f"-{exchange_time}", format_time(exchange_time)
 
 
 def rejected_order(message: Message, account: int, reason: str, exec_id: str, now: int) -> Body:

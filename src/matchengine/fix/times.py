@@ -29,6 +29,8 @@ def _format_second(seconds: int) -> str:
     return f"{_EPOCH + timedelta(seconds=seconds):%Y%m%d-%H:%M:%S}"
 
 
+# Clients that send much have the same time in many messages.
+@lru_cache(maxsize=256)
 def parse_time(text: str) -> int:
     """Nanoseconds; ValueError for a text that is not a time.  A leap second is the first second of the next minute."""
     return _parse_second(text[:17]) * _SECOND_NS + int(text[18:27].ljust(9, "0"))
