@@ -22,7 +22,7 @@ from kernel_builds import BUILDS, limited_work
 from random_batches import SPECIAL, random_rules, random_special_order
 from trade_rules import TradeRules
 
-from matchengine.exchange.door import NEWEST_LEVEL
+from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, OrdStatus, Rule
@@ -169,7 +169,8 @@ def _restored(engines):
 def test_all_builds_equal_the_reference_after_every_command(records, data):
     """Byte for byte, at each level, also in their snapshots, from which they go on now and then.
 
-    No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents.
+    No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents.  The
+    updates of the feed lead to the books.
     """
     level = data.draw(st.integers(0, NEWEST_LEVEL))
     engines = [listed(build(level=level, is_recorded=True), 2) for build in BUILDS.values()]

@@ -5,7 +5,7 @@ until it does.  The follower's last index, which it sends along, is only a hint;
 tries earlier places by itself.
 
     phase      the follower refuses the append after ``prev``              phase        next append begins
-    any        its log ends before ``prev``                                the same     behind its last entry
+    any        its log ends before ``prev``                                the same     after its last entry
     DOUBLING   ``prev`` is not below ``floor``                             DOUBLING     1, 2, 4, ... places earlier
     DOUBLING   ``prev`` is below ``floor``, places were skipped            SINGLE       where the search began
     DOUBLING   ``prev`` is below ``floor``, no place was skipped           DOUBLING     earlier still
@@ -14,7 +14,7 @@ tries earlier places by itself.
     SINGLE     ``prev`` is below ``floor``                                 EXHAUSTED
     any        the follower acknowledges an append or a snapshot           DOUBLING     (the search is over)
 
-``floor`` is the first place worth trying: behind what is known to match, and within the log that we still have.
+``floor`` is the first place worth trying: after what is known to match, and within the log that we still have.
 
 Why doubling: an append that begins too early costs bytes, one step at a time costs a round trip each.
 Why a second pass: a server of HashiCorp Raft that has installed a snapshot also refuses everything before its own log.
@@ -66,12 +66,15 @@ class MatchSearch:
         if self.phase is SearchPhase.SINGLE:
             if prev < floor:
                 self.phase = SearchPhase.EXHAUSTED
+            # An append that begins at ``prev`` is checked against the entry before it, which is one place earlier.
             return max(prev, 1)
         return self._step_back(prev, floor, match, first_offered)
 
     def _step_back(self, prev: Index, floor: Index, match: Index, first_offered: Index) -> Index:
+        # Only the first refusal is noted, because the second pass has to try every place that the first one skips.
         if self._step == 1:
             self._start = prev
+        # The steps have reached the floor without a match, so a place at which the logs agree may have been skipped.
         if prev < floor < self._start:
             self.phase = SearchPhase.SINGLE
             following = self._start
@@ -81,6 +84,7 @@ class MatchSearch:
             earliest = floor if prev >= floor else first_offered - 1
             following = max(prev + 1 - self._step, earliest, 1)
             self._step *= 2
+        # Our log has no earlier entry to offer, so only a snapshot can repair this follower.
         if prev < first_offered and match:
             self.phase = SearchPhase.EXHAUSTED
         return following

@@ -47,7 +47,7 @@ _OPERATORS_OF_LEVEL_3: Final = _OPERATORS + bytes([CommandType.CANCEL_ALL])
 
 
 # A base class, so that the engine and the reference book answer headers, instruments and time by the same code.
-class Door(ABC):
+class BaseEngine(ABC):
     """Checks headers and bounds, keeps time and instruments; the subclass matches the orders.
 
     ``level`` is the feature level, which decides what commands can do; it only rises, by :meth:`raise_level`.
@@ -195,7 +195,7 @@ class Door(ABC):
             self._open_book()
             before = self._table.before(self._table.all()[-1])
             if before is not None:
-                # Followers of the symbol ask for what comes behind their last report, so its numbers must not begin
+                # Followers of the symbol ask for what comes after their last report, so its numbers must not begin
                 # again.
                 self._continue_sequence(before.number)
         return number, reason
