@@ -52,6 +52,7 @@ class ScriptedAdmin:
         answer = script.pop(0) if state_hash and len(script) > 1 else script[0]
         if isinstance(answer, grpc.StatusCode):
             raise Failed(answer)
+        answer.id = answer.id or f"id-{address}"
         return answer
 
     async def stats(self, address):
@@ -61,7 +62,7 @@ class ScriptedAdmin:
 
 
 def ours(applied, digest, role="follower", **more):
-    return StatusResponse(id="n", role=role, term=2, commit_index=9, applied_index=applied, state_hash=digest, **more)
+    return StatusResponse(role=role, term=2, commit_index=9, applied_index=applied, state_hash=digest, **more)
 
 
 def see(admin, *addresses):
@@ -94,9 +95,7 @@ def test_a_node_that_is_reached_at_another_address_counts_once():
 
 def test_members_that_the_first_node_does_not_know_are_asked_as_well():
     """A server that was removed knows the members of its time."""
-    admin = ScriptedAdmin({"old:1": [ours(9, b"y")], "a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")]})
-    for address, (status,) in admin.statuses.items():
-        status.id = f"id-{address}"
+    admin = ScriptedAdmin({"old:1": [ours(3, b"x")], "a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")]})
 
     async def configuration(address):
         return members("a:1") if address == "old:1" else members("a:1", "b:1")
@@ -106,7 +105,7 @@ def test_members_that_the_first_node_does_not_know_are_asked_as_well():
     assert [(node.address, node.suffrage) for node in found.nodes] == [
         ("old:1", "none"), ("a:1", "voter"), ("b:1", "voter"),
     ]  # fmt: skip
-    assert found.quorum == 2
+    assert (found.quorum, found.common_index) == (2, 9), "the hashes of the members are compared without it"
 
 
 def test_hashes_that_differ_are_found(capsys):
@@ -302,7 +301,7 @@ def test_status_tells_the_feature_levels(capsys):
     levels = {"active_levels": FeatureLevels(library=1), "newest_levels": FeatureLevels(library=1, machine=2)}
     found = see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", **levels)], "b:1": [ours(9, b"y")]}), "a:1")
     assert [(node.level, node.newest_level) for node in found.nodes] == [("1.0", "1.2"), ("", "")]
-    assert cluster._levels_line(found) == "feature level 1.0; executed up to 1.2 by n"
+    assert cluster._levels_line(found) == "feature level 1.0; executed up to 1.2 by id-a:1"
     assert cluster._levels_line(see(ScriptedAdmin({"b:1": [ours(9, b"y")]}), "b:1")) == "feature level unknown"
 
 

@@ -28,6 +28,7 @@ SEEDS = (
     + _message(3, "G", (11, "y"), (41, "x"), *_ORDER, (40, 2), (44, "1.6")),
     _message(2, "D", (11, "x"), *_ORDER, (40, "P"), (18, "a"), (211, "0.5"), (836, 1), (59, 6), (432, "20270101")),
     _message(2, "V", (262, "x"), (263, 1), (264, 0), (267, 2), (269, 0), (269, 1), (146, 1), (55, "ACME"), (48, "x")),
+    _message(2, "AF", (584, "x"), (585, 7)) + _message(3, "e", (324, "x"), (55, "ACME"), (263, 1)),
     _message(2, "q", (11, "x"), (530, 7), (60, _TIME)) + _message(3, "2", (7, 1), (16, 0)) + _message(4, "5"),
     _message(2, "1", (112, "x")) + _message(4, "4", (36, 9)) + _message(9, "4", (123, "Y"), (36, 12)),
 )
@@ -43,7 +44,7 @@ def run(data: bytes) -> None:
     for message in connection.receive(data[:middle], _NOW) + connection.receive(data[middle:], _NOW):
         if message.type == "V":
             assert all(entry[55] for entry in entries(message, *SYMBOLS))
-        elif message.type != "H":
+        elif message.type in ("D", "F", "G", "q"):
             with suppress(ValueError):
                 command_of(message, 1)
     connection.tick(_NOW + SECOND)

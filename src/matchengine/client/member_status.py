@@ -97,8 +97,8 @@ class ClusterStatus:
 
     @property
     def hashing(self) -> set[str]:
-        """Addresses of the nodes that reported a hash in the last round."""
-        return {node.address for node in self.nodes if node.has_hash}
+        """Addresses of the nodes that reported a hash in the last round, without removed ones, which stay behind."""
+        return {node.address for node in self.nodes if node.has_hash and node.suffrage is not MemberSuffrage.NONE}
 
     @property
     def differing_index(self) -> int:
@@ -170,8 +170,8 @@ async def look(admin: Admin, addresses: Sequence[str], patience_s: float, *, wit
     while True:
         asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
         found.note(_each_once(await asyncio.gather(*asked)))
+        members = await _place(admin, found)
         if found.is_settled or clock() >= deadline:
-            members = await _place(admin, found)
             if members.keys() <= set(everyone):
                 return found
             # The node that named the others does not know the latest ones, because it was removed, for example.
