@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import aclosing
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -227,5 +228,24 @@ def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
         calls[1]._async_request_poller.cancel()
         await channels.close()
         assert done
+
+    asyncio.run(run())
+
+
+@pytest.mark.usefixtures("_no_pause")
+def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
+    monkeypatch.setattr(feeds, "_LOOK_S", 0)
+    monkeypatch.setattr(feeds, "SILENCE_S", 3600)
+
+    async def run() -> None:
+        calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
+        calls["b:1"].responses.put_nowait("news")
+        nodes = FeedNodes(list(calls), SimpleNamespace(get=lambda address: address), 60)
+        async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
+            reading = asyncio.ensure_future(anext(stream))
+            await calls["a:1"].is_read.wait()
+            leader[0] = "b:1"
+            assert await asyncio.wait_for(reading, 10) == "news"
 
     asyncio.run(run())

@@ -144,19 +144,23 @@ def test_pages_that_start_nodes(run, page):
 
 def test_pages_that_use_the_cluster_of_the_readme(run):
     readme = run(README, {}, f"{MARKET}jobs -p %1 >first.pid\n")
+    trade_without_the_first_node(readme)
     for page, blocks in RUN.items():
         if blocks and page not in WITH_NODES:
             run(page, readme.addresses)
-    trade_without_the_first_node(readme)
 
 
 def trade_without_the_first_node(readme):
     """The gateway of the README must know the other nodes."""
     alice = FixClient(readme.fix_address, "ALICE").log_on((141, "Y"))
+    first = int((readme.folder / "first.pid").read_text())
+    # It is not killed, because other pages use it.
+    os.kill(first, signal.SIGSTOP)
     try:
-        os.kill(int((readme.folder / "first.pid").read_text()), signal.SIGKILL)
         alice.order("later", 1, 1, "1.00")
-        while alice.expect(1)[0].get(11) != "later":
+        alice.cancel("never", "later", 1)
+        while alice.expect(1)[0].get(11) != "never":
             pass
     finally:
+        os.kill(first, signal.SIGCONT)
         alice.disconnect()

@@ -24,8 +24,14 @@ T = TypeVar("T")
 
 #: Without news, nodes send an empty response every few seconds; after this time, a node is taken for lost.
 SILENCE_S: Final = 12
+#: How often a silent stream that follows the leader looks whether there is another one.
+_LOOK_S: Final = 0.25
 #: A node that has failed so often in a row does not keep others from telling a gap.
 _GONE: Final = 2
+
+
+def _no_leader() -> str:
+    return ""
 
 
 class FeedNodes:
@@ -38,7 +44,7 @@ class FeedNodes:
         self._turn = turn - 1
 
     async def stream(
-        self, open_stream: StreamOpener, after: Callable[[], int | None], leader: Callable[[], str] = lambda: ""
+        self, open_stream: StreamOpener, after: Callable[[], int | None], leader: Callable[[], str] = _no_leader
     ) -> AsyncGenerator[Any]:
         """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
@@ -64,7 +70,7 @@ class FeedNodes:
                 address = followed = leader()
             call = open_stream(FeedsStub(self._channels.get(address)), after())
             try:
-                while (response := await _next(call)) is not grpc.aio.EOF:
+                while (response := await _next(call, leader, followed)) is not grpc.aio.EOF:
                     del failures[address]
                     if getattr(response, "gap", False):
                         if gap is None or gap.behind != after():
@@ -110,11 +116,26 @@ class _Gap:
         return min((address, *self.starts), key=self.starts.__getitem__)
 
 
-async def _next(call: Any) -> Any:
-    """The next response; TimeoutError if the node is silent."""
+async def _next(call: Any, leader: Callable[[], str], followed: str) -> Any:
+    """The next response; TimeoutError if the node is silent for long, or if there is a leader after ``followed``."""
     # In Python 3.11, wait_for ignores a cancellation that comes together with a response.
-    async with asyncio.timeout(SILENCE_S):
-        return await call.read()
+    async with asyncio.timeout(SILENCE_S) as limit:
+        if leader is _no_leader:
+            return await call.read()
+        loop = asyncio.get_running_loop()
+
+        def look() -> None:
+            nonlocal timer
+            if leader() in ("", followed):
+                timer = loop.call_later(_LOOK_S, look)
+            elif not limit.expired():
+                limit.reschedule(loop.time())
+
+        timer = loop.call_later(_LOOK_S, look)
+        try:
+            return await call.read()
+        finally:
+            timer.cancel()
 
 
 async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.TradesResponse]:
