@@ -164,3 +164,12 @@ def trade_without_the_first_node(readme):
     finally:
         os.kill(first, signal.SIGCONT)
         alice.disconnect()
+    # They expect that it leads.  The transfer fails while it has not caught up, or if it was elected meanwhile.
+    nodes = ",".join(readme.addresses[f"127.0.0.1:{port}"] for port in (50051, 50052, 50053))
+    raftadmin = [readme.folder / "matchengine", "raftadmin"]
+    transfer = [*raftadmin, "--leader", nodes, "leadership_transfer_to_server", "nodeA", readme.addresses[FIRST]]
+    state = [*raftadmin, readme.addresses[FIRST], "verify_leader"]
+    for _ in range(10):
+        subprocess.run(transfer, capture_output=True, check=False)
+        if not subprocess.run(state, capture_output=True, check=False).returncode:
+            break

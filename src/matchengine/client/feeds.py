@@ -123,6 +123,7 @@ async def _next(call: Any, leader: Callable[[], str], followed: str) -> Any:
         if leader is _no_leader:
             return await call.read()
         loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle
 
         def look() -> None:
             nonlocal timer
