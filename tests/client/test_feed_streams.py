@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import aclosing
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -13,6 +14,7 @@ from matchengine.client.channel_pool import Channels
 from matchengine.client.feeds import FeedNodes
 from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
 
 class Call:
@@ -209,3 +211,41 @@ def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: py
 
     assert asyncio.run(run())
     assert opened.count("c:1") == 2
+
+
+def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
+    """asyncio would log two errors for each of them."""
+
+    async def run() -> None:
+        channels = Channels()
+        shared = feeds.SharedReports(FeedNodes(["127.0.0.1:1"], channels, 60), lambda: "")
+        calls = []
+        for _ in range(2):
+            calls.append(shared._open(FeedsStub(channels.get("127.0.0.1:1")), None))
+            with pytest.raises(grpc.aio.AioRpcError):
+                await calls[-1].read()
+        done, _ = await asyncio.wait([calls[0]._async_request_poller], timeout=5)
+        calls[1]._async_request_poller.cancel()
+        await channels.close()
+        assert done
+
+    asyncio.run(run())
+
+
+@pytest.mark.usefixtures("_no_pause")
+def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
+    monkeypatch.setattr(feeds, "_LOOK_S", 0)
+    monkeypatch.setattr(feeds, "SILENCE_S", 3600)
+
+    async def run() -> None:
+        calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
+        calls["b:1"].responses.put_nowait("news")
+        nodes = FeedNodes(list(calls), SimpleNamespace(get=lambda address: address), 60)
+        async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
+            reading = asyncio.ensure_future(anext(stream))
+            await calls["a:1"].is_read.wait()
+            leader[0] = "b:1"
+            assert await asyncio.wait_for(reading, 10) == "news"
+
+    asyncio.run(run())

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import PAGES, ROOT, Block, blocks_of
 
+from fix_client import FixClient
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -54,6 +56,7 @@ class Session:
         self.folder = folder
         shown = {FIRST, *ADDRESS.findall("".join(block.text for block in self.blocks))} - addresses.keys()
         self.addresses = {**addresses, **dict(zip(sorted(shown), free_addresses(len(shown)), strict=True))}
+        self.fix_address, web_address = free_addresses(2)
         (folder / "ops").symlink_to(ROOT / "ops")
         program = folder / "matchengine"
         program.write_text(f'#!/bin/sh\nexec {sys.executable} -m matchengine.cli.main "$@"\n')
@@ -70,7 +73,8 @@ class Session:
                 "program": str(program),
                 "python": sys.executable,
                 "command_server": str(PRELUDE.with_name("command_server.py")),
-                **dict(zip(("fix_address", "web_address"), free_addresses(2), strict=True)),
+                "fix_address": self.fix_address,
+                "web_address": web_address,
             },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -139,7 +143,33 @@ def test_pages_that_start_nodes(run, page):
 
 
 def test_pages_that_use_the_cluster_of_the_readme(run):
-    addresses = run(README, {}, MARKET).addresses
+    readme = run(README, {}, f"{MARKET}jobs -p %1 >first.pid\n")
+    trade_without_the_first_node(readme)
     for page, blocks in RUN.items():
         if blocks and page not in WITH_NODES:
-            run(page, addresses)
+            run(page, readme.addresses)
+
+
+def trade_without_the_first_node(readme):
+    """The gateway of the README must know the other nodes."""
+    alice = FixClient(readme.fix_address, "ALICE").log_on((141, "Y"))
+    first = int((readme.folder / "first.pid").read_text())
+    # It is not killed, because other pages use it.
+    os.kill(first, signal.SIGSTOP)
+    try:
+        alice.order("later", 1, 1, "1.00")
+        alice.cancel("never", "later", 1)
+        while alice.expect(1)[0].get(11) != "never":
+            pass
+    finally:
+        os.kill(first, signal.SIGCONT)
+        alice.disconnect()
+    # They expect that it leads.  The transfer fails while it has not caught up, or if it was elected meanwhile.
+    nodes = ",".join(readme.addresses[f"127.0.0.1:{port}"] for port in (50051, 50052, 50053))
+    raftadmin = [readme.folder / "matchengine", "raftadmin"]
+    transfer = [*raftadmin, "--leader", nodes, "leadership_transfer_to_server", "nodeA", readme.addresses[FIRST]]
+    state = [*raftadmin, readme.addresses[FIRST], "verify_leader"]
+    for _ in range(10):
+        subprocess.run(transfer, capture_output=True, check=False)
+        if not subprocess.run(state, capture_output=True, check=False).returncode:
+            break
