@@ -58,6 +58,8 @@ VALUES = {
     Rule.PRICE_STEP: (0, 1, 2, 3, 5, 10),
     Rule.ANONYMOUS: (0, 1, 1),
     Rule.CANCEL_BEYOND_BAND: (0, 1),
+    Rule.STATIC_BAND: (0, 1, 2, 3),
+    Rule.REFERENCE_PRICE: (0, 98, 100, 103),
 }
 #: From which prices steps hold.
 STARTS = (0, 0, 90, 98, 100, 102)
@@ -237,8 +239,38 @@ def random_banded_batch(chance, most=12):
     pick = chance.choice
     if chance.random() < 0.2:
         band, cancels = (Rule.BAND, pick((0, 3, 12, 25))), (Rule.CANCEL_BEYOND_BAND, pick((0, 1, 1)))
-        return rules_batch(band, cancels, (Rule.PHASE, Phase.CONTINUOUS))
+        static = pick(((Rule.STATIC_BAND, pick((0, 3, 12, 25))), (Rule.REFERENCE_PRICE, pick(PRICES))))
+        return rules_batch(band, static, cancels, (Rule.PHASE, Phase.CONTINUOUS))
     return batch(*(_random_unseen_command(chance) for _ in range(chance.randint(1, most))))
+
+
+def random_capped_batch(chance, most=12):
+    """A batch in which largest amounts hold, and many orders have no price; for prices that are far from each other."""
+    pick, kind = chance.choice, chance.random()
+    amount = pick((0, 400, 700, 1000))
+    if kind < 0.1:
+        phase = pick((Phase.CONTINUOUS, Phase.CONTINUOUS, Phase.PRE_OPEN))
+        other = pick((Rule.COLLAR, Rule.BAND)), pick((0, 0, 30))
+        return rules_batch((Rule.MAX_AMOUNT, amount), other, (Rule.PHASE, phase))
+    if kind < 0.25:
+        return limits_batch(chance.randint(1, 2), (Limit.MAX_ORDER_AMOUNT, amount), instrument=1)
+    makers = (_random_unseen_command, _random_market_order, _random_stop_order, _random_quote, _random_quote)
+    return batch(*(pick(makers)(chance) for _ in range(chance.randint(1, most))))
+
+
+def _random_quote(chance):
+    """A small order behind the middle, so that a market order reaches several prices."""
+    side, middle = chance.randint(1, 2), len(PRICES) // 2
+    price = chance.choice(PRICES[: middle + 1] if side == Side.BUY else PRICES[middle:])
+    return COMMAND.pack(CommandType.NEW, side, 0x12, 0, 1, 3, 0, chance.randint(1, 99), 0, price, chance.randint(1, 3))
+
+
+def _random_stop_order(chance):
+    return random_special_order(chance, chance.randint(1, 2), chance.choice((0x13, 0x14)))
+
+
+def _random_market_order(chance):
+    return random_order(chance, chance.randint(1, 2), chance.choice((0x11, 0x11, 0x41)))
 
 
 def _random_unseen_command(chance):

@@ -22,3 +22,13 @@ def test_orders_for_the_opening_wait_on(build, levels):
         engine.raise_level(level)
     assert market.execute("opening auction begins") == []
     assert market.execute("continuous begins") == ["A 3 at 101 with B", "A expired, AUCTION_REMAINDER"]
+
+
+@every_build
+def test_a_stop_order_from_before_level_6_is_held_to_the_largest_amount(build):
+    engine = build(level=5)
+    market = Market(engine)
+    for command in ("B sells 30 at 101", "account A max order amount 1000", "A buys 10, stop 101"):
+        market.execute(command)
+    engine.raise_level(6)
+    assert market.execute("C buys 1 at 101") == ["C 1 at 101 with B", "A triggered", "A canceled, AMOUNT_OUT_OF_LIMITS"]

@@ -35,6 +35,14 @@ def test_bands_and_stops_among_far_prices_equal_the_reference(build, seed, monke
     compare(build, seed, 40)
 
 
+@pytest.mark.parametrize("seed", range(6))
+@every_build
+def test_largest_amounts_among_far_prices_equal_the_reference(build, seed, monkeypatch):
+    monkeypatch.setattr(random_batches, "random_batch", random_batches.random_capped_batch)
+    monkeypatch.setattr(random_batches, "PRICES", range(40, 161, 20))
+    compare(build, seed, 40, level=5, raised_after=5 * seed)
+
+
 @pytest.mark.parametrize("name", ["random_batch", "random_unseen_batch"])
 @pytest.mark.parametrize("seed", range(3))
 @every_build

@@ -7,7 +7,7 @@ from itertools import chain
 from exchange_tools import Report
 
 from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, COMMAND, KIND_RULES, REPORT
-from matchengine.exchange.types import ExecType, OrderFlag, Reason, Rule, Side, UpdateAction
+from matchengine.exchange.types import ExecType, Limit, OrderFlag, Reason, Rule, Side, UpdateAction
 
 
 class TradeRules:
@@ -21,12 +21,15 @@ class TradeRules:
         self._shown = {}
         #: By instrument, the price of the last trade.
         self._last = {}
+        #: The ids of the unseen orders before the command.  They may be older than a limit of the amount.
+        self._floating = set()
 
     def execute(self, packed, time):
         """Execute one command or a batch of rules; returns answer, notices and book updates.
 
         AssertionError if a trade breaks a rule, or if the updates do not lead to the books.
         """
+        self._floating = {order.order_id for order in self._reference.unseen}
         answer, notices = self._reference.execute(packed, time), self._reference.take_notices()
         updates, self._reference.updates = b"".join(self._reference.updates), []
         # Rules may change between the trades of one batch, so some are only checked for commands.
@@ -39,7 +42,10 @@ class TradeRules:
 
     def _check_reports(self, told, self_trade, is_command):
         takers, replaced, start = {}, set(), {}
-        for report in (Report(*fields) for fields in REPORT.iter_unpack(told)):
+        reports = [Report(*fields) for fields in REPORT.iter_unpack(told)]
+        # An auction moves the static band.
+        is_static = not any(report.reason == Reason.AUCTION for report in reports)
+        for report in reports:
             order = report.order_id
             if report.exec_type == ExecType.NEW:
                 self._limits[order], self._prevents[order] = report.price, self_trade
@@ -55,6 +61,8 @@ class TradeRules:
                     # Measured from the last trade before the taker, which may have come again since.
                     first = start.setdefault(order, self._last.get(report.instrument, 0))
                     self._check_band(report, {first, self._last.get(report.instrument, 0)})
+                    assert not is_static or self._is_in_static_band(report), "outside the static band"
+                    assert limit or self._is_within_amounts(report), "beyond the largest amount"
                 self._last[report.instrument] = report.last_px
                 prevents = self._prevents[taker.order_id] and (self_trade or taker.order_id not in replaced)
                 if taker is not report and report.reason != Reason.AUCTION and prevents and is_command:
@@ -65,6 +73,20 @@ class TradeRules:
         band = self._reference.rules.get(report.instrument, Rule.BAND)
         is_held = self._reference.level > 4 and band and 0 not in last_prices
         assert not is_held or any(abs(report.last_px - last) <= band for last in last_prices), "outside the band"
+
+    def _is_in_static_band(self, report):
+        rules = self._reference.rules
+        band, middle = (rules.get(report.instrument, rule) for rule in (Rule.STATIC_BAND, Rule.REFERENCE_PRICE))
+        return not band or not middle or abs(report.last_px - middle) <= band
+
+    def _is_within_amounts(self, report):
+        """Whether a market order to buy could have all that it has traded so far at the price of this trade."""
+        reference = self._reference
+        if reference.level < 6 or report.side == Side.SELL or report.order_id in self._floating:
+            return True
+        own = reference.accounts.get(report.account, Limit.MAX_ORDER_AMOUNT, report.instrument)
+        amounts = (own, reference.rules.get(report.instrument, Rule.MAX_AMOUNT))
+        return all(report.last_px * report.cum_qty <= most for most in amounts if most)
 
     def _check_updates(self, updates, is_command):
         crossing = 0

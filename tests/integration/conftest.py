@@ -33,6 +33,7 @@ MACHINE_LEVEL_1 = "d12be9bad5c6220789b7e322c6f724c3a89cf3b7"
 MACHINE_LEVEL_2 = "bebd198c91e10f2539f6ac502648059444bcb8c5"
 MACHINE_LEVEL_3 = "f451d7988c4e7e02fa6cb189b844df8235f6f886"
 MACHINE_LEVEL_4 = "1032d462def32e8355059e67c2bdf38fa22e9b91"
+MACHINE_LEVEL_5 = "fd111407b5c82956097565a5d10e42b3fe0aaeb1"
 
 
 def run_process(*arguments):
@@ -151,6 +152,12 @@ def machine_level_3_program(tmp_path_factory):
 def machine_level_4_program(tmp_path_factory):
     """The sources of the last program with machine level 4."""
     return program_at(MACHINE_LEVEL_4, tmp_path_factory)
+
+
+@pytest.fixture(scope="session")
+def machine_level_5_program(tmp_path_factory):
+    """The sources of the last program with machine level 5."""
+    return program_at(MACHINE_LEVEL_5, tmp_path_factory)
 
 
 def program_at(commit, tmp_path_factory):

@@ -151,6 +151,25 @@ async def bands_cancel_orders(_cluster, channel):
     return await rules_are_set(channel, pb.InstrumentRules(cancel_beyond_band=False))
 
 
+async def bands_are_static(_cluster, channel):
+    """Before, the request is refused with the level that it needs."""
+    return await rules_are_set(channel, pb.InstrumentRules(static_band=""))
+
+
+async def market_orders_have_amounts(_cluster, channel):
+    """Before, the order is only rejected for its partner.  An accepted one would shift the numbers of the trader's."""
+    if not await rules_are_set(channel, pb.InstrumentRules(max_amount="5.00")):
+        return False
+    sessions = SessionsStub(channel)
+    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
+    order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=SELL, ord_type=pb.ORD_TYPE_MARKET, quantity="6", partner=9)
+    order.time_in_force = pb.TIME_IN_FORCE_IOC
+    request = pb.SubmitRequest(session_id=session, sequence=1, commands=[pb.Command(account=8, new_order=order)])
+    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
+    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    return report.reason == "AMOUNT_OUT_OF_LIMITS"
+
+
 async def rules_are_set(channel, rules):
     """Whether the cluster accepts these rules."""
     sessions = SessionsStub(channel)
@@ -191,6 +210,8 @@ FEATURES = [
     Feature("instruments are anonymous", Levels(0, 3), instruments_are_anonymous),
     Feature("gateways have sessions", Levels(0, 4), gateways_have_sessions),
     Feature("bands cancel orders", Levels(0, 4), bands_cancel_orders),
+    Feature("bands are static", Levels(0, 6), bands_are_static),
+    Feature("market orders have amounts", Levels(0, 6), market_orders_have_amounts),
 ]
 
 
@@ -385,7 +406,7 @@ async def shut_out(cluster, old_program, before):
         ("old_program", Levels(), "leader last"),
         ("machine_level_0_program", Levels(2, 0), "leader first"),
         ("machine_level_0_program", Levels(2, 0), "leader last"),
-        ("machine_level_4_program", Levels(2, 4), "leader last"),
+        ("machine_level_5_program", Levels(2, 5), "leader last"),
     ],
 )
 def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_program(tmp_path, request, older, before, order):

@@ -57,11 +57,12 @@ async def test_rules_are_set_told_and_removed(trading):
         "positions": True, "maker_fee": 10, "taker_fee": 20, "pro_rata": True, "min_share": "0.2",
         "continuous_at": 9 * HOUR, "pre_open_at": 7 * HOUR, "opening_auction_at": 8 * HOUR,
         "closing_auction_at": 17 * HOUR, "closed_at": 24 * HOUR, "price_digits": 3, "reprice_post_only": True,
-        "anonymous": True, "top_order": True, "cancel_beyond_band": True,
+        "anonymous": True, "top_order": True, "cancel_beyond_band": True, "static_band": "0.50",
+        "reference_price": "1.00",
     }  # fmt: skip
     rules["price_steps"] = "0.00:0.05 1.00:0.10"
     assert {*rules, "phase", "refresh_seed"} == {field.name for field in pb.InstrumentRules.DESCRIPTOR.fields}
-    async with trading(level=4) as (client, reader):
+    async with trading(level=6) as (client, reader):
         await client.set_rules("ACME", **rules, refresh_seed=7)  # this is never told
         status = await reader.instrument_status("ACME")
         assert status.rules == pb.InstrumentRules(phase=pb.PHASE_CONTINUOUS, **rules)
@@ -214,6 +215,22 @@ async def test_a_band_cancels_orders_from_its_level_on(trading):
             told = await client.new_order("ACME", BUY, "1.0", price, cl_ord_id=2)
         assert [(report.exec_type, report.reason) for report in told] == [("0", ""), ("4", "BEYOND_BAND")]
         assert (await reader.instrument_status("ACME")).rules.phase == pb.PHASE_CONTINUOUS
+
+
+async def test_a_static_band_holds_from_its_level_on(trading):
+    async with trading(level=5) as (client, _):
+        for rule in ("static_band", "reference_price"):
+            with pytest.raises(RefusedError, match=r"s: this needs feature level 0\.6"):
+                await client.set_rules("ACME", **{rule: "1.00"})
+    async with trading(level=6) as (client, reader):
+        await client.set_rules("ACME", static_band="0.10", reference_price="1.00")
+        await client.new_order("ACME", SELL, "1.0", "1.50", cl_ord_id=1)
+        await client.new_order("ACME", BUY, "1.0", "1.50", cl_ord_id=2)
+        assert (await reader.instrument_status("ACME")).rules.phase == pb.PHASE_VOLATILITY_AUCTION
+        await client.set_rules("ACME", phase=pb.PHASE_CONTINUOUS)
+        await client.change_instrument("ACME", "0.01")
+        rules = (await reader.instrument_status("ACME")).rules
+        assert (rules.static_band, rules.reference_price) == ("0.10", "1.50")
 
 
 async def test_an_instrument_is_changed_and_delisted(trading):

@@ -61,6 +61,12 @@ def test_orders_that_the_exchange_ends_are_expired():
         assert (journal.orders[1].status, journal.orders[1].quantity) == (status, "10")
 
 
+def test_an_order_beyond_the_largest_amount_is_expired_only_if_it_was_accepted():
+    end = {"leaves": "0", "reason": "AMOUNT_OUT_OF_LIMITS"}
+    assert journal_of(report("0"), report("4", status="4", **end)).orders[1].status == "EXPIRED"
+    assert journal_of(report("0"), report("8", status="8", **end)).orders[1].status != "EXPIRED"
+
+
 def test_finished_orders_are_forgotten_one_day(monkeypatch):
     monkeypatch.setattr(order_records, "MOST_KEPT", 2)
     ended = [report("4", order_id=number, leaves="0", status="4") for number in range(1, 6)]

@@ -52,6 +52,8 @@ def set_(
     max_amount: str | None = None,
     collar: str | None = None,
     band: str | None = None,
+    static_band: str | None = None,
+    reference_price: str | None = None,
     cancel_beyond_band: bool | None = None,
     auction_time: Annotated[int | None, whole(0, _DAY_S)] = None,
     positions: bool | None = None,
@@ -102,8 +104,12 @@ def set_(
         How far beyond the best price a market order trades.
     band
         How far from the last price the instrument trades before a volatility auction begins.
+    static_band
+        How far from the reference price it trades before such an auction begins.
+    reference_price
+        The middle of the static band, until the price of an auction replaces it.
     cancel_beyond_band
-        Begin no such auction, but cancel what an order would trade beyond the band.
+        Begin no such auction, but cancel what an order would trade beyond a band.
     auction_time
         Seconds that a volatility auction lasts; 0 until a command ends it.
     positions
@@ -151,6 +157,8 @@ def set_(
         "max_amount": max_amount,
         "collar": collar,
         "band": band,
+        "static_band": static_band,
+        "reference_price": reference_price,
         "min_share": min_share,
         "price_steps": price_steps,
         "phase": None if phase is None else pb.Phase.Value(f"PHASE_{phase.upper().replace('-', '_')}"),

@@ -352,7 +352,10 @@ class RuleArguments(TypedDict, total=False):
     max_amount: str
     collar: str
     band: str
-    #: Whether what an order would trade beyond the band is cancelled, in the place of a volatility auction.
+    #: A second band, around the reference price.  The price of each auction replaces that.
+    static_band: str
+    reference_price: str
+    #: Whether what an order would trade beyond a band is cancelled, in the place of a volatility auction.
     cancel_beyond_band: bool
     #: In nanoseconds, like the times of day.
     auction_time: int

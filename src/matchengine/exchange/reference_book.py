@@ -111,6 +111,7 @@ class ReferenceEngine(ReferenceTrading):
             (rule not in list(Rule) or rule in _COUNTED or value < 0, Reason.INVALID_RULE),
             (rule > Rule.REFRESH_SEED and self.level < 3, Reason.INVALID_RULE),
             (rule == Rule.CANCEL_BEYOND_BAND and self.level < 4, Reason.INVALID_RULE),
+            (rule in (Rule.STATIC_BAND, Rule.REFERENCE_PRICE) and self.level < 6, Reason.INVALID_RULE),
             (rule == Rule.PHASE and value not in set(Phase) - {Phase.DELISTED}, Reason.INVALID_RULE),
             (Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT and value > A_DAY, Reason.INVALID_RULE),
             (rule in _SWITCHES and value > 1, Reason.INVALID_RULE),
@@ -329,18 +330,21 @@ class ReferenceEngine(ReferenceTrading):
 
     def _fault_at_present(self, command: ReferenceCommand) -> Reason:
         """Why the instrument, its book or the account does not take a new order now."""
-        terms = command.terms or ReferenceTerms()
+        terms, order = command.terms or ReferenceTerms(), self._new_order(command)
+        if terms.trail:
+            order.stop = self._trailed(command, terms)
+        valued_at = self._valued_at(order)
         rules = (
-            *self.rules.limits(command.instrument, command.price, command.quantity, is_new=True),
-            (terms.trail and not self._trailed(command, terms), Reason.INVALID_STOP_PRICE),
+            *self.rules.limits(command.instrument, command.price, valued_at, command.quantity, is_new=True),
+            (terms.trail and not order.stop, Reason.INVALID_STOP_PRICE),
             (terms.partner and not self._partner(command), Reason.INVALID_PARTNER),
         )
         return (
             next((reason for broken, reason in rules if broken), Reason.NONE)
             or self._fault_of_account(
-                (command.account, command.instrument, command.side, command.price, command.quantity, 0)
+                (command.account, command.instrument, command.side, valued_at, command.quantity, 0)
             )
-            or self._fault_of_post_only(command, self._new_order(command))
+            or self._fault_of_post_only(command, order)
         )
 
     def _fault_of_account(
@@ -541,7 +545,8 @@ class ReferenceEngine(ReferenceTrading):
         flags = [0]
         if replace:
             flags = [flags for flags in range(256 if self.level else 4) if flags // OrderFlag.SELF_TRADE % 8 <= 4]
-        price = command.price if priced else order.price
+        changed = msgspec.structs.replace(order, price=command.price if priced else order.price)
+        valued_at, quantity = self._valued_at(changed), command.quantity if resized else order.leaves
         # The whole quantity of an order, filled part included, must fit into 64 bits.
         most = MAX_INT64 - order.cum if command.flags & OrderFlag.QUANTITY_IS_LEAVES else MAX_INT64
         left = command.quantity - (0 if command.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
@@ -574,22 +579,16 @@ class ReferenceEngine(ReferenceTrading):
                 replace and not self.rules.accepted(order.instrument).ord_types,
                 Reason.NOT_IN_THIS_PHASE,
             ),
-            *(
-                self.rules.limits(order.instrument, price, command.quantity if resized else order.leaves, is_new=False)
-                * replace
-            ),
+            *(self.rules.limits(order.instrument, changed.price, valued_at, quantity, is_new=False) * replace),
         )
         reason = self._gateway_fault(command) or next((reason for broken, reason in rules if broken), Reason.NONE)
         if reason or not replace:
             return reason
-        place = (order.instrument, order.side, price)
-        quantity = command.quantity if resized else order.leaves
+        place = (order.instrument, order.side, valued_at)
         # What is filled already is in the account's position.
         cum = order.cum if resized and not command.flags & OrderFlag.QUANTITY_IS_LEAVES else 0
         return self._fault_of_account((order.account, *place, quantity, cum), order) or (
-            Reason.NONE
-            if order.stop
-            else self._fault_of_post_only(command, msgspec.structs.replace(order, price=price))
+            Reason.NONE if order.stop else self._fault_of_post_only(command, changed)
         )
 
     def _reduce(self, command: ReferenceCommand, order: ReferenceOrder) -> None:

@@ -106,18 +106,17 @@ class ReferenceRules:
         price = self.rounded(instrument, min(price, high) if side == Side.BUY else max(price, low), side)
         return price if low <= price <= high else 0
 
-    def limits(self, instrument: int, price: int, quantity: int, *, is_new: bool) -> list[tuple[bool, Reason]]:
+    def limits(
+        self, instrument: int, price: int, valued_at: int, quantity: int, *, is_new: bool
+    ) -> list[tuple[bool, Reason]]:
         """The limits of an instrument; what is left of an old order may be below the minimum."""
         low, high, least, most, least_amount, most_amount = (
             self.get(instrument, rule) for rule in Rule if Rule.LOW_PRICE <= rule <= Rule.MAX_AMOUNT
         )
-        amount = price * quantity
         return [
             (self.rounded(instrument, price, Side.BUY) != price, Reason.PRICE_OFF_TICK),
             (bool(price) and not low <= price <= (high or price), Reason.PRICE_OUT_OF_LIMITS),
             ((is_new and quantity < least) or quantity > (most or quantity), Reason.QUANTITY_OUT_OF_LIMITS),
-            (
-                bool(price) and ((is_new and amount < least_amount) or amount > (most_amount or amount)),
-                Reason.AMOUNT_OUT_OF_LIMITS,
-            ),
+            (is_new and 0 < price * quantity < least_amount, Reason.AMOUNT_OUT_OF_LIMITS),
+            (0 < most_amount < valued_at * quantity, Reason.AMOUNT_OUT_OF_LIMITS),
         ]

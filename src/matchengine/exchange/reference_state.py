@@ -16,7 +16,7 @@ from matchengine.exchange.layout import (
 )
 from matchengine.exchange.queries import DaySummary, Level
 from matchengine.exchange.reference_accounts import ReferenceAccounts, fee_rule
-from matchengine.exchange.reference_records import ReferenceCommand, ReferenceOrder, limited, pegged
+from matchengine.exchange.reference_records import FOR_CLOSE, ReferenceCommand, ReferenceOrder, limited, pegged
 from matchengine.exchange.reference_relisting import convert, near
 from matchengine.exchange.reference_rules import ReferenceRules
 from matchengine.exchange.snapshot import (
@@ -46,6 +46,7 @@ from matchengine.exchange.types import (
     MAX_INT64,
     CommandType,
     ExecType,
+    Limit,
     OrdStatus,
     Phase,
     Reason,
@@ -251,9 +252,13 @@ class ReferenceState(BaseEngine):
             order.floated = self._allowed(order, price)
 
     def _band(self, instrument: int) -> tuple[int, int]:
-        """The lowest and the highest price to which the band lets the instrument go from its last trade."""
-        last, band = self.last_prices[instrument], self.rules.get(instrument, Rule.BAND)
-        return (last - band, last + band) if last and band else (0, MAX_INT64)
+        """The lowest and the highest price that both bands allow; the lowest is higher if they do not overlap."""
+        low, high = 0, MAX_INT64
+        last, reference = self.last_prices[instrument], self.rules.get(instrument, Rule.REFERENCE_PRICE)
+        for middle, rule in ((last, Rule.BAND), (reference, Rule.STATIC_BAND)):
+            if middle and (band := self.rules.get(instrument, rule)):
+                low, high = max(low, middle - band), min(high, middle + band)
+        return low, high
 
     def _price_of_taker(self, order: ReferenceOrder) -> int:
         """The price up to which an order trades when it comes; 0 for any price, or if it finds none to follow."""
@@ -269,6 +274,29 @@ class ReferenceState(BaseEngine):
         """Those that have a price now, the first to trade first."""
         found = [o for o in self.unseen if (o.instrument, o.side) == (instrument, side) and o.floated]
         return sorted(found, key=lambda o: o.rank)
+
+    # --- amounts ---------------------------------------------------------------------------
+
+    def _valued_at(self, order: ReferenceOrder) -> int:
+        """The price at which an order is held to the largest amounts, or 0."""
+        is_buy, is_floating = order.side == Side.BUY, order.peg not in (0, FOR_CLOSE)
+        if self.level < 6 or (is_buy and order.price):
+            return order.price
+        if order.stop:
+            return max(order.price, order.stop)
+        if is_buy and is_floating:
+            return MAX_INT64  # it would follow the book to any price
+        _, best = self._best(order.instrument, order.side)
+        # While orders are collected, the best bid may be far from any price that trades.
+        if self.rules.get(order.instrument, Rule.PHASE) != Phase.CONTINUOUS or (is_floating and not best):
+            return max(order.price, self.last_prices[order.instrument])
+        return max(order.price, best)
+
+    def _highest_price(self, order: ReferenceOrder) -> int:
+        """The highest price at which an order is within the largest amounts of its instrument and its account."""
+        own = self.accounts.get(order.account, Limit.MAX_ORDER_AMOUNT, order.instrument)
+        amounts = (own, self.rules.get(order.instrument, Rule.MAX_AMOUNT)) if self.level > 5 else ()
+        return min((most // order.leaves for most in amounts if most), default=MAX_INT64)
 
     # --- reports ---------------------------------------------------------------------------
 

@@ -27,13 +27,14 @@ _CLOSING = (Phase.CLOSING_AUCTION,)
 class ReferenceTrading(ReferenceState):
     """What :class:`~matchengine.exchange.reference_book.ReferenceEngine` does once a command is accepted."""
 
-    def _bounds(self, taker: ReferenceOrder) -> tuple[int, int]:
-        """How far the taker may trade beyond the best price, and how far from the last price in its direction."""
+    def _bounds(self, taker: ReferenceOrder) -> tuple[int, int, int]:
+        """How far the taker may trade in its direction: by the collar, by the largest amount, and by the bands."""
         _, best = self._best(taker.instrument, taker.side)
         sign = 1 if taker.side == Side.BUY else -1
         collar, (low, high) = self.rules.get(taker.instrument, Rule.COLLAR), self._band(taker.instrument)
         collared = sign * best + collar if collar and not taker.now and best else MAX_INT64
-        return collared, high if taker.side == Side.BUY else -low
+        ceiling = self._highest_price(taker) if taker.side == Side.BUY and not taker.now else MAX_INT64
+        return collared, ceiling, high if taker.side == Side.BUY else -low
 
     def _within_reach(self, taker: ReferenceOrder) -> list[ReferenceOrder]:
         """The orders with which the taker can trade before a rule of the instrument stops it."""
@@ -66,17 +67,17 @@ class ReferenceTrading(ReferenceState):
         # What the taker does to the best prices does not move the orders that it meets.
         self._find_prices()
         sign = 1 if taker.side == Side.BUY else -1
-        collared, banded = self._bounds(taker)
+        collared, ceiling, banded = self._bounds(taker)
         if (makers := self._makers(taker, banded)) and self._is_barred(makers[0]):
             return self._meet_band(command, taker)
         shared = 0
-        while taker.leaves and (makers := self._makers(taker, min(collared, banded))):
+        while taker.leaves and (makers := self._makers(taker, min(collared, ceiling, banded))):
             maker = makers[0]
             # The band ends all trading, the collar only this order, so the band is asked first.
             if sign * maker.now > banded:
                 return self._meet_band(command, taker)
-            if sign * maker.now > collared:
-                return Reason.BEYOND_COLLAR
+            if sign * maker.now > min(collared, ceiling):
+                return Reason.AMOUNT_OUT_OF_LIMITS if sign * maker.now > ceiling else Reason.BEYOND_COLLAR
             equals = [other for other in makers if not other.peg and other.price == maker.price]
             is_own = self_trade and self.accounts.owner(maker.account) == self.accounts.owner(taker.account)
             if not maker.peg and self.rules.get(taker.instrument, Rule.PRO_RATA) and maker.price != shared:
@@ -236,6 +237,8 @@ class ReferenceTrading(ReferenceState):
             else (lambda price, _: price)
         )
         price = auction_price(buyers, sellers, self.last_prices[instrument], rounded)
+        if price and self.rules.get(instrument, Rule.STATIC_BAND):
+            self.rules.set(instrument, Rule.REFERENCE_PRICE, price)
         while price:
             # Who trades is decided by price and time, as always.  The auction only sets the price.
             bids, asks = self._side(instrument, Side.BUY), self._side(instrument, Side.SELL)
@@ -319,7 +322,9 @@ class ReferenceTrading(ReferenceState):
             order.stop = order.distance = 0
             self._report(command, order, ExecType.TRIGGERED, OrdStatus.NEW, is_asked=False)
             self._end_partner(command, order)
-            stopped = self._take(command, order, order.self_trade)
+            # It was valued at its stop price when it came, and the book may be far from that now.
+            is_too_large = self._valued_at(order) > self._highest_price(order)
+            stopped = Reason.AMOUNT_OUT_OF_LIMITS if is_too_large else self._take(command, order, order.self_trade)
             if order.leaves and order.price and not stopped:
                 self._queue(order)
             elif order.leaves:

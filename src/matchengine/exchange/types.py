@@ -199,6 +199,9 @@ class Rule(IntEnum):
     ANONYMOUS = 31
     #: 1: no order begins a volatility auction; what it would trade beyond the band is cancelled.  From level 4 on.
     CANCEL_BEYOND_BAND = 32
+    #: A second band, around a price that only commands and auctions set.  From level 6 on.
+    STATIC_BAND = 33
+    REFERENCE_PRICE = 34
 
 
 class Unit(IntEnum):
@@ -222,6 +225,8 @@ RULE_UNITS = {
     Rule.COLLAR: Unit.TICKS,
     Rule.BAND: Unit.TICKS,
     Rule.MIN_SHARE: Unit.LOTS,
+    Rule.STATIC_BAND: Unit.TICKS,
+    Rule.REFERENCE_PRICE: Unit.TICKS,
 }
 
 

@@ -56,12 +56,17 @@ SERVICE: Final = "matchengine.v1.OrderEntry"
 #: Typed reports in one response.  Each response costs node and client as much as the translation of 50 reports.
 REPORTS_PER_SLICE: Final = 1024
 
+_NewerRule: TypeAlias = Literal[
+    "price_steps", "anonymous", "top_order", "cancel_beyond_band", "static_band", "reference_price"
+]
 #: What rules are called in errors, and the machine level that they need.
-_NEWER_RULES: Final[dict[Literal["price_steps", "anonymous", "top_order", "cancel_beyond_band"], tuple[str, int]]] = {
+_NEWER_RULES: Final[dict[_NewerRule, tuple[str, int]]] = {
     "price_steps": ("steps of prices", 3),
     "anonymous": ("anonymous instruments", 3),
     "top_order": ("the preference for top orders", 3),
     "cancel_beyond_band": ("bands that cancel orders", 4),
+    "static_band": ("static bands", 6),
+    "reference_price": ("reference prices", 6),
 }
 
 _Definition: TypeAlias = pb.AddInstrumentRequest | pb.DelistInstrumentRequest

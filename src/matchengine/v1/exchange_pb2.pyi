@@ -117,7 +117,7 @@ UPDATE_ACTION_TRADED: UpdateAction
 UPDATE_ACTION_REDUCED: UpdateAction
 
 class InstrumentRules(_message.Message):
-    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
+    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
     PHASE_FIELD_NUMBER: _ClassVar[int]
     LOW_PRICE_FIELD_NUMBER: _ClassVar[int]
     HIGH_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -127,6 +127,8 @@ class InstrumentRules(_message.Message):
     MAX_AMOUNT_FIELD_NUMBER: _ClassVar[int]
     COLLAR_FIELD_NUMBER: _ClassVar[int]
     BAND_FIELD_NUMBER: _ClassVar[int]
+    STATIC_BAND_FIELD_NUMBER: _ClassVar[int]
+    REFERENCE_PRICE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_BEYOND_BAND_FIELD_NUMBER: _ClassVar[int]
     AUCTION_TIME_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +156,8 @@ class InstrumentRules(_message.Message):
     max_amount: str
     collar: str
     band: str
+    static_band: str
+    reference_price: str
     cancel_beyond_band: bool
     auction_time: int
     positions: bool
@@ -172,7 +176,7 @@ class InstrumentRules(_message.Message):
     opening_auction_at: int
     closing_auction_at: int
     closed_at: int
-    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
+    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
 
 class NewOrder(_message.Message):
     __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id")

@@ -36,6 +36,7 @@ _EXPIRED: Final = {
     "MIN_QUANTITY_UNFILLED": "EXPIRED",
     "BEYOND_COLLAR": "EXPIRED",
     "BEYOND_BAND": "EXPIRED",
+    "AMOUNT_OUT_OF_LIMITS": "EXPIRED",
     "AUCTION_REMAINDER": "EXPIRED",
     "SELF_TRADE_PREVENTED": "EXPIRED_IN_MATCH",
 }
@@ -51,9 +52,9 @@ def client_id(report: pb.Report | pb.OrderResponse) -> str:
 
 
 def _status(told: pb.Report | pb.OrderResponse) -> str:
-    # An order that self-trade prevention has only made smaller stays in the book.
-    ended = "" if Decimal(told.leaves_qty or 0) else _EXPIRED.get(told.reason)
-    return ended or _STATUSES.get(told.ord_status, "NEW")
+    status = _STATUSES.get(told.ord_status, "NEW")
+    # Some of these reasons also reject an order, or only make it smaller.
+    return _EXPIRED.get(told.reason, status) if status == "CANCELED" else status
 
 
 class Fill(msgspec.Struct, frozen=True):

@@ -104,6 +104,9 @@ class Auction:
         # Without a trade, the last price stays.
         if self.found.price != 0:
             self.books.last_price[self.instrument] = self.found.price
+            self.books.rules.note_auction(self.instrument, self.found.price)
+            # The static band holds unseen orders back, and it may have moved.
+            self.books.unseen.forget(self.instrument)
 
     def _trade(self, budget: i64) -> i64:
         """Trade the best bid with the best ask as long as they cross."""

@@ -134,12 +134,14 @@ TOP_ASK: Final = 29
 PRICE_STEP: Final = 30
 ANONYMOUS: Final = 31
 CANCEL_BEYOND_BAND: Final = 32
+STATIC_BAND: Final = 33
+REFERENCE_PRICE: Final = 34
 
 #: In which units of an instrument a number is counted; and by these units, bit n is set where rule n has it.
 TICKS: Final = 1
 LOTS: Final = 2
 AMOUNT: Final = 3
-RULES_IN_TICKS: Final = 0x30C
+RULES_IN_TICKS: Final = 0x6_0000_030C
 RULES_IN_LOTS: Final = 0x80_0030
 RULES_IN_AMOUNTS: Final = 0xC0
 

@@ -35,6 +35,8 @@ from matchengine.exchange.kernel.codes import (
     PRICE_OFF_TICK,
     PRICE_OUT_OF_LIMITS,
     QUANTITY_OUT_OF_LIMITS,
+    REFERENCE_PRICE,
+    STATIC_BAND,
     TOP_BID,
     TOP_ORDER,
     VOLATILITY_AUCTION,
@@ -204,8 +206,11 @@ class InstrumentRules:
 
     # --- limits ------------------------------------------------------------------------------
 
-    def fault_of_amounts(self, instrument: i64, price: i64, quantity: i64, is_new: bool) -> i64:
-        """The first limit that an order breaks, or 0; what is left of an old one may be below the minimum."""
+    def fault_of_amounts(self, instrument: i64, price: i64, valued_at: i64, quantity: i64, is_new: bool) -> i64:
+        """The first limit that an order breaks, or 0; what is left of an old one may be below the minimum.
+
+        The smallest amount is measured at its own price, and the largest one at ``valued_at``.  Both may be 0, none.
+        """
         # The order of these rules is replicated behaviour, because a report names the first one that is broken.
         if price % self.step_at(instrument, price) != 0:
             return PRICE_OFF_TICK
@@ -217,11 +222,9 @@ class InstrumentRules:
             return QUANTITY_OUT_OF_LIMITS
         # By division, because the amount may exceed 64 bits.
         least, most = self.get(instrument, MIN_AMOUNT), self.get(instrument, MAX_AMOUNT)
-        if price == 0:
-            return 0
-        if (is_new and least != 0 and quantity <= (least - 1) // price) or (most != 0 and quantity > most // price):
+        if is_new and least != 0 and price != 0 and quantity <= (least - 1) // price:
             return AMOUNT_OUT_OF_LIMITS
-        return 0
+        return AMOUNT_OUT_OF_LIMITS if most != 0 and valued_at != 0 and quantity > most // valued_at else 0
 
     def rounded(self, instrument: i64, price: i64, side: i64) -> i64:
         """The next price that an order may have, downwards for one to buy; 0 if there is none."""
@@ -252,13 +255,15 @@ class InstrumentRules:
 
     def banded(self, side: i64, limit: i64, last: i64) -> i64:
         """The limit key up to which an order may trade after a trade at the price ``last``, or at 0, none."""
-        band = self.get(side >> 1, BAND)
-        # Before the first trade there is no price from which the band could be measured.
-        if band == 0 or last == 0:
-            return limit
-        if side & 1 != 0:
-            return max_of(limit, last - band)
-        return max_of(limit, -last - band) if last <= MAX_INT64 - band else limit
+        static = self.get(side >> 1, STATIC_BAND)
+        if static != 0:
+            limit = within_band(side, limit, self.get(side >> 1, REFERENCE_PRICE), static)
+        return within_band(side, limit, last, self.get(side >> 1, BAND))
+
+    def note_auction(self, instrument: i64, price: i64) -> None:
+        """Let the price of an auction be the middle of the static band, if there is one."""
+        if self.get(instrument, STATIC_BAND) != 0:
+            self.set(instrument, REFERENCE_PRICE, price)
 
     # --- snapshots ---------------------------------------------------------------------------
 
@@ -274,6 +279,16 @@ class InstrumentRules:
                 write_i64_le(out, self.values[at])
             at += 1
         return out.getvalue()
+
+
+def within_band(side: i64, limit: i64, middle: i64, band: i64) -> i64:
+    """The limit key of an order that may trade at most ``band`` beyond the price ``middle``."""
+    # Before the first trade or auction there is no price from which the band could be measured.
+    if band == 0 or middle == 0:
+        return limit
+    if side & 1 != 0:
+        return max_of(limit, middle - band)
+    return max_of(limit, -middle - band) if middle <= MAX_INT64 - band else limit
 
 
 def last_time(of_day: i64, time: i64) -> i64:

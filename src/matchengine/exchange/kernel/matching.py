@@ -93,6 +93,7 @@ from matchengine.exchange.kernel.codes import (
 from matchengine.exchange.kernel.fill_check import FillCheck
 from matchengine.exchange.kernel.mass_cancel import EVERYONE, MassCancel
 from matchengine.exchange.kernel.open_count import OpenCount
+from matchengine.exchange.kernel.order_amounts import valuation_price
 from matchengine.exchange.kernel.order_checks import has_too_many_parts, next_midnight
 from matchengine.exchange.kernel.order_prices import OrderPrices
 from matchengine.exchange.kernel.sequences import MAX_ACCOUNTS
@@ -380,8 +381,8 @@ class Matching(OrderPrices):
         elif c.way == BLOCKED and c.price != 0:
             self.mass_cancel.begin(c.account, 0, 0)
 
-    def _fault_of_account(self, instrument: i64, way: i64, cum: i64, own: i64, is_new: bool) -> i64:
-        """The first limit that the account would break with an order, or 0.
+    def _fault_of_account(self, side: i64, valued_at: i64, cum: i64, own: i64, is_new: bool) -> i64:
+        """The first limit that the account would break with an order that is valued at a price, or 0.
 
         ``cum`` is the part of the command's quantity that has traded, and is in the position already.  ``own`` is what
         the order has open now.
@@ -392,13 +393,13 @@ class Matching(OrderPrices):
         slot = self.sequences.accounts.find(self.command.account)
         if slot == 0:
             return 0
-        pair = ledger.positions.find(slot, instrument)
+        pair = ledger.positions.find(slot, side >> 1)
         reason: i64 = 0
         if pair != 0:
             c = self.command
             # Below level 3, the limit of the position holds for each order by itself.
-            others = ledger.positions.open(pair, way - 1) - int(own) if c.level > 2 else 0
-            reason = ledger.positions.fault_of_order(pair, way, c.price, c.quantity, cum, others)
+            others = ledger.positions.open(pair, side) - int(own) if c.level > 2 else 0
+            reason = ledger.positions.fault_of_order(pair, (side & 1) + 1, valued_at, c.quantity, cum, others)
         return reason if reason != 0 else ledger.limits.fault_of_command(slot, self.time, is_new)
 
     # --- new orders --------------------------------------------------------------------------
@@ -442,16 +443,18 @@ class Matching(OrderPrices):
             c.price = price
         if group == 0:
             self.avoid_trade(side)
-        reason = rules.fault_of_amounts(c.instrument, c.price, c.quantity, is_new=True)
+        stop = self.trailed(side) if c.trail != 0 else c.stop_price
+        valued_at = valuation_price(self, side, c.price, stop, is_floating=c.is_floating())
+        reason = rules.fault_of_amounts(c.instrument, c.price, valued_at, c.quantity, is_new=True)
         if reason != 0:
             return reason
-        if c.trail != 0 and self.trailed(side) == 0:
+        if c.trail != 0 and stop == 0:
             return INVALID_STOP_PRICE
         if c.partner != 0 and self._partner() == 0:
             return INVALID_PARTNER
         # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
         if self.ledger.limits.is_used:
-            reason = self._fault_of_account(c.instrument, c.way, 0, 0, is_new=True)
+            reason = self._fault_of_account(side, valued_at, 0, 0, is_new=True)
             if reason != 0:
                 return reason
         return POST_ONLY_WOULD_TRADE if c.flags & POST_ONLY != 0 and self.would_trade(side, group) else 0
@@ -488,7 +491,7 @@ class Matching(OrderPrices):
                 return
             if c.time_in_force == FOK or c.min_quantity != 0:
                 least = c.quantity if c.time_in_force == FOK else c.min_quantity
-                self.fill_check.begin(side, self.reach_of(side, c.price), c.account, least)
+                self.fill_check.begin(side, self.reach_of(side, c.price, c.account, c.quantity), c.account, least)
                 return
         if c.is_stop():
             n = self._take_new()
@@ -656,19 +659,24 @@ class Matching(OrderPrices):
             # Orders outside the book do not trade at this price now.
             if not self.is_outside(n):
                 self.avoid_trade(side)
-            reason = self.rules.fault_of_amounts(side >> 1, c.price, c.quantity, is_new=False)
+            reason = self.rules.fault_of_amounts(side >> 1, c.price, self._valued_at(n, side), c.quantity, is_new=False)
             if reason != 0:
                 return reason
         if self.ledger.limits.is_used:
             # A total contains what has been executed, and that is in the account's position already.
             cum = self.orders.cum[n] if c.flags & QUANTITY_IS_LEAVES == 0 else 0
             own = self.quantity_of(n)
-            reason = self._fault_of_account(side >> 1, (side & 1) + 1, cum, own, is_new=False)
+            reason = self._fault_of_account(side, self._valued_at(n, side), cum, own, is_new=False)
             if reason != 0:
                 return reason
         if c.flags & POST_ONLY != 0 and not self.is_waiting(n) and self.would_trade(side, self.group_of(n)):
             return POST_ONLY_WOULD_TRADE
         return 0
+
+    def _valued_at(self, n: i64, side: i64) -> i64:
+        """The price at which the order of a REPLACE is held to the largest amounts, or 0."""
+        stop = self.terms.stop[i64(self.orders.terms[n])]
+        return valuation_price(self, side, self.command.price, stop, is_floating=self.is_floating(n))
 
     def _takes_a_name(self) -> bool:
         """Whether a REPLACE gives its order a name that it does not have."""

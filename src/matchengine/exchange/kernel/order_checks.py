@@ -89,12 +89,14 @@ from matchengine.exchange.kernel.codes import (
     QUANTITY_OVERFLOW,
     QUANTITY_ZERO,
     REASONS,
+    REFERENCE_PRICE,
     REFRESH_SEED,
     REPLACE,
     REPRICE_POST_ONLY,
     SELF_TRADE_SHIFT,
     SELF_TRADES,
     SELL,
+    STATIC_BAND,
     STOP,
     STOP_LIMIT,
     TAKER_FEE,
@@ -482,6 +484,8 @@ def is_rule(rule: i64, value: i64, level: i64) -> bool:
         return level > 2 and 0 <= value <= 1
     if rule == CANCEL_BEYOND_BAND:
         return level > 3 and 0 <= value <= 1
+    if rule == STATIC_BAND or rule == REFERENCE_PRICE:
+        return level > 5 and value >= 0
     if rule == PHASE:
         return 0 <= value <= VOLATILITY_AUCTION and (PHASES >> value) & 1 != 0
     if CONTINUOUS_AT <= rule <= CLOSED_AT:

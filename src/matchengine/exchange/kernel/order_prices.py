@@ -138,7 +138,7 @@ class OrderPrices(StopOrders):
             side += 1
         price = -bid_key if n == bid else ask_key
         # Otherwise a rule of the instrument keeps them apart.
-        if self.reach_of(side, price) + maker_key > 0:
+        if self.reach_of(side, price, self.orders.account(n), self.orders.leaves[n]) + maker_key > 0:
             return False
         self.prevention = i64(self.terms.self_trade[i64(self.orders.terms[n])])
         self.leave(n, side, 0)

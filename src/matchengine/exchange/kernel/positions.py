@@ -187,14 +187,14 @@ class Positions:
     def fault_of_order(self, slot: i64, way: i64, price: i64, quantity: i64, cum: i64, others: int) -> i64:
         """The first limit that an order breaks, or 0; ``cum`` is what it has traded of ``quantity`` already.
 
-        ``others`` is what other orders of its side have open and counts for the position as well.
+        ``price`` is the one at which it is valued, or 0.  ``others`` is what other orders of its side have open and
+        counts for the position as well.
         """
         most = self.limit(slot, MAX_ORDER_QUANTITY)
         if most != 0 and quantity > most:
             return QUANTITY_OUT_OF_LIMITS
         most = self.limit(slot, MAX_ORDER_AMOUNT)
-        # A market order has no price, and so no amount before it trades.  By division, because an amount may exceed 64
-        # bits.
+        # By division, because an amount may exceed 64 bits.
         if most != 0 and price != 0 and quantity > most // price:
             return AMOUNT_OUT_OF_LIMITS
         most = self.limit(slot, MAX_POSITION)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from mypy_extensions import i32, i64
 
-from matchengine.exchange.kernel.codes import MARKET_REMAINDER, MAX_INT64, TRIGGERED
+from matchengine.exchange.kernel.codes import AMOUNT_OUT_OF_LIMITS, MARKET_REMAINDER, MAX_INT64, TRIGGERED
+from matchengine.exchange.kernel.order_amounts import highest_price, valuation_price
 from matchengine.exchange.kernel.trading import Trading
 from matchengine.exchange.kernel.trailing_stops import trailed
 
@@ -105,6 +106,10 @@ class StopOrders(Trading):
         self.reports.make_room()
         self.cancel_partner(partner)
         self.start(n, side, limit, MARKET_REMAINDER if limit == 0 else 0, is_named=True)
+        # It was valued at its stop price when it came, and the book may be far from that now.
+        highest = highest_price(self, self.orders.account(n), side >> 1, self.orders.leaves[n])
+        if valuation_price(self, side, limit, 0, is_floating=False) > highest:
+            self.cancel_taker(AMOUNT_OUT_OF_LIMITS)
         return True
 
     # --- stops that were reached ---------------------------------------------------------------

@@ -8,6 +8,7 @@ from mypy_extensions import i64
 
 from matchengine.exchange.kernel.books import Books
 from matchengine.exchange.kernel.codes import (
+    AMOUNT_OUT_OF_LIMITS,
     BEYOND_BAND,
     BEYOND_COLLAR,
     CANCEL_BEYOND_BAND,
@@ -30,6 +31,7 @@ from matchengine.exchange.kernel.codes import (
     VOLATILITY_AUCTION,
 )
 from matchengine.exchange.kernel.instrument_rules import max_of
+from matchengine.exchange.kernel.order_amounts import highest_price
 
 #: A level that a taker reaches counts as many fills: more of the memory behind it is cold.
 LEVEL_WORK: Final = 3
@@ -53,6 +55,8 @@ class Trading(Books):
         self.reach: i64 = 0
         #: The key beyond which a trade would begin a volatility auction.
         self.band: i64 = 0
+        #: The key beyond which a market order to buy could exceed the largest amount.
+        self.ceiling: i64 = 0
         #: Whether the best price that it meets is itself outside the band, so that it does not trade.
         self.is_barred: bool = False
         #: The price of its first trade, or 0, until stops have been compared with it; the other trades of a taker are
@@ -77,7 +81,9 @@ class Trading(Books):
         self.side = side
         self.price = price
         self.limit = key_of(side, price)
-        self.reach = self.limit if not self.rules.is_used else self.reach_of(side, price)
+        self.reach = self.limit
+        if self.rules.is_used or (price == 0 and self.ledger.limits.is_used):
+            self.reach = self.reach_of(side, price, self.orders.account(n), self.orders.leaves[n])
         if self.unseen_orders != 0:
             # What the taker does to the best prices does not move the orders that it meets.
             self.look(side >> 1)
@@ -119,6 +125,12 @@ class Trading(Books):
         if self.outside == 0:
             self.first_price = 0  # a stop that comes later must not be compared with it
         return budget
+
+    def cancel_taker(self, reason: i64) -> None:
+        """End the taker before it has traded."""
+        self.remainder = reason
+        self._settle(self.taker)
+        self.reports.make_room()
 
     def _next_unseen(self, level: i64) -> i64:
         """The unseen order that trades before those of a level of the book, or of none (0); or 0."""
@@ -317,7 +329,7 @@ class Trading(Books):
 
     # --- rules of the instrument ---------------------------------------------------------------
 
-    def reach_of(self, side: i64, price: i64) -> i64:
+    def reach_of(self, side: i64, price: i64, account: i64, quantity: i64) -> i64:
         """The key up to which an order with a limit price, or 0, may trade now."""
         limit, last = key_of(side, price), self.last_price[side >> 1]
         self.band = self.rules.banded(side, limit, last)
@@ -325,21 +337,24 @@ class Trading(Books):
         # The others of this side are further away from the taker's limit, so only the best one can be too good.
         key = self.levels.key[best]
         self.is_barred = best != 0 and self.command.level > 4 and self.rules.banded(side ^ 1, key, last) != key
-        # The collar is for orders without a limit of their own.
-        if price != 0 or best == 0:
+        # Collar and ceiling are for orders without a limit of their own.
+        if price != 0:
             return self.band
-        return max_of(self.band, self.rules.collared(side, limit, self.levels.key[best]))
+        # An order to sell has been valued at the best bid, and its prices only fall from there.
+        self.ceiling = -highest_price(self, account, side >> 1, quantity) if side & 1 == 0 else limit
+        reach = max_of(self.band, self.ceiling)
+        return max_of(reach, self.rules.collared(side, limit, key)) if best != 0 else reach
 
     def _stop_at_reach(self, taker: i64) -> None:
         """Where the taker has not been filled only because of a rule, begin an auction, or cancel the rest."""
         if self.orders.leaves[taker] == 0 or self.levels.meeting(self.side ^ 1, self.limit) == 0:
             return
         # The band ends all trading, the collar only this order, so the band is asked first.
-        if self.levels.meeting(self.side ^ 1, self.band) != 0:
-            if self.remainder != 0:
-                self.remainder = BEYOND_COLLAR
-        else:
+        if self.levels.meeting(self.side ^ 1, self.band) == 0:
             self._meet_band(taker)
+        elif self.remainder != 0:
+            is_too_high = self.levels.meeting(self.side ^ 1, self.ceiling) == 0
+            self.remainder = AMOUNT_OUT_OF_LIMITS if is_too_high else BEYOND_COLLAR
 
     def _meet_band(self, taker: i64) -> None:
         """Begin a volatility auction, or cancel the rest of the taker."""
