@@ -111,12 +111,12 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
         end = exchange.engine.next_end() or MAX_INT64
         exchange.now = min(exchange.now + chance.randrange(10**8), end)
         # Sometimes the next batch ends the order; the time of a setting is not known.
-        if exchange.now == end and (kind < 0.5 or number % 30 in (20, 28, 29)):
+        if exchange.now == end and (kind < 0.5 or number % 30 in (20, 27, 28, 29)):
             call = Expiry(end)
         elif number % 30 == 20:
             call = any_setting(chance, (1, 2, 3))
-        elif number % 30 in (28, 29):
-            call = REOPENING[number % 30 - 28]
+        elif number % 30 in (27, 28, 29):
+            call = REOPENING[number % 30 - 27]
         elif kind < 0.1:
             call = Depth(chance.choice((1, 3, 1000)))
         elif kind < 0.3 and list(trader.remembered()):
@@ -160,13 +160,15 @@ def new(cl_ord_id, side, price, quantity):
 
 
 @pytest.mark.parametrize(("cancels", "end"), [(0, None), (1, (ExecType.CANCELED, "BEYOND_BAND"))])
-def test_an_order_beyond_the_band_ends_as_the_model_says(monkeypatch, cancels, end):
+@pytest.mark.parametrize("band", [Rule.BAND, Rule.STATIC_BAND])
+def test_an_order_beyond_the_band_ends_as_the_model_says(monkeypatch, band, cancels, end):
     exchange, model = Exchange(monkeypatch), BookModel()
     book = model.initial()
     for call in (
         Submit((new(1, Side.SELL, 100, 1), new(2, Side.BUY, 100, 1)), exchange.now),
         Setting(Rule.CANCEL_BEYOND_BAND, cancels),
-        Setting(Rule.BAND, 2),
+        Setting(Rule.REFERENCE_PRICE, 100),
+        Setting(band, 2),
         Submit((new(3, Side.SELL, 110, 1), new(4, Side.BUY, 110, 1)), exchange.now),
     ):
         book, right = model.step(book, call)

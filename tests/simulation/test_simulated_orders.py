@@ -23,11 +23,12 @@ def test_random_orders_do_everything() -> None:
     workload, exchange, chance = ExchangeWorkload(), RecordedExchange(), Chance(1, "orders")
     told = Counter()
     unset = {Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSED_AT, Rule.MAKER_FEE}
+    unset |= {Rule.STATIC_BAND, Rule.REFERENCE_PRICE, Rule.MAX_AMOUNT}
     for number in range(1, 1500):
         for client in (1, 2, 3):
             data = workload.command(chance, client, number, workload.read(exchange, 0))
             stamp, name = EPOCH_NS + number * STEP_NS, "" if is_administrator(client) else f"trader {trader_of(client)}"
-            exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=4, client=name)])
+            exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=6, client=name)])
         for instrument in exchange.engine.instruments[-2:]:
             unset = {rule for rule in unset if not exchange.engine.rule(instrument.number, rule)}
     assert not unset

@@ -92,7 +92,7 @@ def _is_uncertain(operation: Operation[CallArguments, CallResult]) -> bool:
         return operation.end is None or any(command.may_end_by_time for command in call.commands)
     if isinstance(call, Setting) and call.name is Rule.PHASE:
         return call.value not in (Phase.CONTINUOUS, Phase.HALTED)
-    return isinstance(call, Setting) and (_is_anonymous(call) or (call.name is Rule.BAND and call.value > 0))
+    return isinstance(call, Setting) and (_is_anonymous(call) or (call.is_band and call.value > 0))
 
 
 def _is_anonymous(setting: Setting) -> bool:

@@ -137,6 +137,11 @@ class Setting(msgspec.Struct, frozen=True, gc=False, tag=True):
     value: int
     account: int = 0
 
+    @property
+    def is_band(self) -> bool:
+        """Whether it sets a rule that may begin a volatility auction."""
+        return self.name is Rule.BAND or self.name is Rule.STATIC_BAND
+
     def records(self, instrument: int) -> bytes:
         """The packed records: a new PRICE_STEP comes behind one that removes the old steps."""
         kind = CommandType.SET_RULE if isinstance(self.name, Rule) else CommandType.SET_LIMIT

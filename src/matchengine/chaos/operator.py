@@ -19,8 +19,8 @@ _OPEN_S: Final = 5.0
 _TRADING_S: Final = (0.3, 1.5)
 _STOPPED_S: Final = (0.1, 0.8)
 _OPERATOR: Final = 0
-#: The first one ends what would begin the next volatility auction.
-REOPENING: Final = (Setting(Rule.BAND, 0), Setting(Rule.PHASE, Phase.CONTINUOUS))
+#: The bands go first, or they would begin the next auction.
+REOPENING: Final = (Setting(Rule.BAND, 0), Setting(Rule.STATIC_BAND, 0), Setting(Rule.PHASE, Phase.CONTINUOUS))
 
 
 class ChaosOperator:
@@ -62,7 +62,7 @@ class ChaosOperator:
         elif self._market.symbols:
             symbol = self._chance.choice(self._market.symbols)
             setting = any_setting(self._chance, self._accounts)
-            if setting.name is Rule.PHASE or setting.name is Rule.BAND:
+            if setting.name is Rule.PHASE or setting.is_band:
                 self._stopped = symbol
             await self._set(client, symbol, setting)
 
@@ -83,6 +83,8 @@ def any_setting(chance: Random, accounts: Sequence[int]) -> Setting:
         Setting(Rule.PHASE, Phase.OPENING_AUCTION),
         Setting(Rule.PHASE, chance.choice((Phase.CLOSING_AUCTION, Phase.VOLATILITY_AUCTION))),
         Setting(Rule.BAND, 2),
+        Setting(Rule.STATIC_BAND, 2),
+        Setting(Rule.REFERENCE_PRICE, MIDDLE + chance.randint(-1, 1)),
         Setting(Rule.CANCEL_BEYOND_BAND, chance.randint(0, 1)),
         Setting(Rule.LOW_PRICE, chance.choice((0, 0, MIDDLE - 3))),
         Setting(Rule.HIGH_PRICE, chance.choice((0, 0, MIDDLE + 3))),

@@ -177,15 +177,35 @@ def _rules(chance: Chance, number: int, instruments: Sequence[TradedInstrument])
     if chance.happens(0.6):
         rule, values = chance.choice((*_RULES, (Rule.LOW_PRICE, (0, price - 4))))
         drawn = rule, chance.choice(values)
-        others = [_setting(*each, instrument, number) for each in (drawn, *_TOGETHER.get(drawn, ()))]
+        settings = (drawn, *_TOGETHER.get(drawn, ()), *_by_price(*drawn, price))
+        others = [_setting(*each, instrument, number) for each in settings]
     else:
         limit, values = chance.choice(_LIMITS)
         is_wide = limit < Limit.MAX_ORDER_QUANTITY
         account = chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1)
         place = 0 if is_wide else instrument
         value = chance.choice(values)
-        others = [COMMAND.pack(CommandType.SET_LIMIT, limit, 0, 0, place, account, 0, number, 0, value, 0)]
+        limits = [(limit, value)]
+        if limit == Limit.MAX_ORDER_QUANTITY:
+            limits.append((Limit.MAX_ORDER_AMOUNT, _amount(value, price)))
+        others = [_limit(*each, place, account, number) for each in limits]
     return _packed(*others, _setting(Rule.PHASE, phase, instrument, number))
+
+
+def _by_price(rule: Rule, value: int, price: int) -> Sequence[tuple[Rule, int]]:
+    """What is set together with a rule and its value, and depends on the usual price of the instrument."""
+    if rule == Rule.BAND:
+        return (Rule.STATIC_BAND, 3 * value // 2), (Rule.REFERENCE_PRICE, price if value else 0)
+    return ((Rule.MAX_AMOUNT, _amount(value, price)),) if rule == Rule.MAX_QUANTITY else ()
+
+
+def _amount(max_quantity: int, price: int) -> int:
+    """A largest amount that orders of nearly the largest quantity keep only at the lower prices."""
+    return max(max_quantity - 2, 0) * price
+
+
+def _limit(limit: Limit, value: int, instrument: int, account: int, number: int) -> bytes:
+    return COMMAND.pack(CommandType.SET_LIMIT, limit, 0, 0, instrument, account, 0, number, 0, value, 0)
 
 
 def _setting(rule: Rule, value: int, instrument: int, number: int) -> bytes:
