@@ -117,9 +117,13 @@ def test_an_instrument_is_changed_and_delisted_on_the_command_line(start_node, m
     matchengine("submit", "ACME", "buy", "5", "10.10", "--id", 1, *here)
     refused = matchengine("instrument", "change", "ACME", "--tick", "0.005", *here)
     assert (refused.code, refused.err) == (1, "matchengine: ACME was not changed: ORDERS_ARE_OPEN\n")
-    matchengine("instrument", "set", "ACME", "--phase", "halted", "--cancel-orders", *here)
+    band = ("--static-band", "0.50", "--reference-price", "10.00", "--auction-time", 2)
+    matchengine("instrument", "set", "ACME", "--phase", "halted", *band, "--cancel-orders", *here)
     changed = matchengine("instrument", "change", "ACME", "--tick", "0.005", *here)
     assert changed.out == "ACME is instrument 2\n"
+    rules = matchengine("instrument", "status", "ACME", "--json", *here).last["rules"]
+    assert (rules["static_band"], rules["reference_price"]) == ("0.500", "10.000")
+    assert (rules["phase"], int(rules["auction_time"])) == ("PHASE_HALTED", 2 * 10**9)
     assert matchengine("instrument", "delist", "ACME", *here).out == "ACME was delisted\n"
     assert "INSTRUMENT_DELISTED" in matchengine("submit", "ACME", "buy", "5", "10.10", *here).out
     assert matchengine("instrument", "list", *here).out.count("delisted") == 2

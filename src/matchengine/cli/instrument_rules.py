@@ -148,38 +148,13 @@ def set_(
         Then cancel the open orders of all accounts in the instrument.
 
     """
-    given = {
-        "low_price": low_price,
-        "high_price": high_price,
-        "min_quantity": min_quantity,
-        "max_quantity": max_quantity,
-        "min_amount": min_amount,
-        "max_amount": max_amount,
-        "collar": collar,
-        "band": band,
-        "static_band": static_band,
-        "reference_price": reference_price,
-        "min_share": min_share,
-        "price_steps": price_steps,
-        "phase": None if phase is None else pb.Phase.Value(f"PHASE_{phase.upper().replace('-', '_')}"),
-        "auction_time": None if auction_time is None else auction_time * _SECOND_NS,
-        "cancel_beyond_band": cancel_beyond_band,
-        "positions": positions,
-        "maker_fee": maker_fee,
-        "taker_fee": taker_fee,
-        "pro_rata": pro_rata,
-        "top_order": top_order,
-        "price_digits": price_digits,
-        "reprice_post_only": reprice_post_only,
-        "refresh_seed": refresh_seed,
-        "anonymous": anonymous,
-        "continuous_at": continuous_at,
-        "pre_open_at": pre_open_at,
-        "opening_auction_at": opening_auction_at,
-        "closing_auction_at": closing_auction_at,
-        "closed_at": closed_at,
-    }
-    rules = {name: value for name, value in given.items() if value is not None}
+    # Each option that is a rule has the name of its field in the protocol.
+    given, fields = dict(locals()), pb.InstrumentRules.DESCRIPTOR.fields_by_name
+    rules = {name: value for name, value in given.items() if name in fields and value is not None}
+    if phase is not None:
+        rules["phase"] = pb.Phase.Value(f"PHASE_{phase.upper().replace('-', '_')}")
+    if auction_time is not None:
+        rules["auction_time"] = auction_time * _SECOND_NS
     if not rules and not cancel_orders:
         complain("give at least one rule, for example --phase halted")
         return Exit.USAGE
