@@ -29,6 +29,10 @@ class TradeRow(msgspec.Struct, gc=False):
     index: int
     exchange_time: int
 
+    def message(self) -> pb.Trade:
+        """The same as a message."""
+        return pb.Trade(**msgspec.structs.asdict(self))
+
 
 def trade_rows(packed: bytes, instrument: Instrument) -> list[TradeRow]:
     """Packed trades of an instrument, translated."""

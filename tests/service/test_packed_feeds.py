@@ -131,7 +131,7 @@ async def test_a_client_follows_a_node_that_sends_no_packed_records(market, monk
         return lambda **fields: request(**fields | {"packed": False})
 
     older = {name: without_the_field(getattr(pb, name)) for name in ("TradesRequest", "ReportsRequest")}
-    monkeypatch.setattr(client_feeds, "pb", SimpleNamespace(Trade=pb.Trade, **older))
+    monkeypatch.setattr(client_feeds, "pb", SimpleNamespace(**older))
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 5, 10_001), order(2, Side.BUY, 2, 10_001, account=2))
         async with aclosing(reader.trades("ACME", after=0)) as trades, aclosing(reader.reports(after=0)) as reports:

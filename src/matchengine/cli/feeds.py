@@ -144,7 +144,7 @@ def trades(
             async for batch in reader.trade_batches(symbol, after=after):
                 if batch.gap:
                     complain(f"{symbol}: the nodes no longer know some trades up to sequence {batch.sequence}")
-                for trade in batch.trades:
+                for trade in (each.message() for each in batch.trades):
                     print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
 
     run(follow())

@@ -9,7 +9,6 @@ from contextlib import aclosing
 from typing import Any, Final, TypeAlias, TypeVar
 
 import grpc
-import msgspec
 
 from matchengine.client.channel_pool import Channels
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
@@ -245,7 +244,7 @@ async def trades(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGener
             _require_no_gap(response, f"trades of {symbol}", after)
             after = response.sequence
             for trade in response.trades:
-                yield pb.Trade(**msgspec.structs.asdict(trade))
+                yield trade.message()
 
 
 async def reports(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[pb.Report]:
