@@ -69,17 +69,26 @@ async def exec_ids(place, first):
 
 def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_process):
     old = [start_node("nodeA", "--bootstrap").leads(), start_node("nodeB")]
-    assert matchengine_process("member", "add", "nodeB", old[1].address, "--addresses", old[0].address).code == 0
     backup, place = tmp_path / "x.backup", old[0].address
+    # Without a vote, nodeB stays the follower on a busy machine, too.
+    assert matchengine_process("raftadmin", place, "add_nonvoter", "nodeB", old[1].address, "0").code == 0
+
+    def back_up_from_the_follower():
+        """The leader makes the backup if the follower is slow to answer, so that may take several attempts."""
+        for _ in range(5):
+            backup.unlink(missing_ok=True)
+            saved = matchengine_process("backup", backup, "--addresses", place)
+            assert saved.code == 0, saved.err
+            if "from nodeB" in saved.out:
+                return
+        pytest.fail(f"no backup came from the follower: {saved.out}")
 
     async def trade_and_lose_the_cluster():
         async with ExchangeClient([place]) as client:
             await client.add_instrument("ACME", "0.01", "1")
             await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
             await client.new_order("ACME", SELL, "2", "1.00", cl_ord_id=2)
-            saved = await asyncio.to_thread(matchengine_process, "backup", backup, "--addresses", old[0].address)
-            assert saved.code == 0, saved.err
-            assert "from nodeB" in saved.out  # the follower
+            await asyncio.to_thread(back_up_from_the_follower)
             await client.new_order("ACME", BUY, "7", "1.00", cl_ord_id=3)
             lost = await exec_ids(place, 5)
             assert len(lost) == 1
