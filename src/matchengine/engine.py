@@ -69,13 +69,36 @@ def refusal_error(reason: RefusalReason, detail: str = "", *, leader: SoftState 
     return _REFUSALS.get(reason, RefusedError)(f"{reason.value}: {detail}" if detail else reason.value)
 
 
+class PeerTraffic(msgspec.Struct):
+    """The round trips of the requests that this server has sent to a peer as its leader, and how many snapshots."""
+
+    heartbeats: Histogram = msgspec.field(default_factory=Histogram)
+    appends: Histogram = msgspec.field(default_factory=Histogram)
+    snapshots: int = 0
+
+
+class LogFigures(msgspec.Struct, frozen=True):
+    """The life of the log since the start of the server."""
+
+    #: Segments that were begun because the last one was full, and those that were removed behind a snapshot.
+    rotations: int
+    removals: int
+    #: For how long the last full segment was written to; 0 before the first one.
+    filled_in_ns: int
+    #: The time stamp of the oldest entry that a follower can still get, or 0.
+    oldest_stamp_ns: int
+    #: On the leader: the size of the entries that each follower lacks, as far as the log has them.
+    lag_bytes: Mapping[ServerId, int]
+
+
 class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     """The status of a server, with what its engine adds.
 
     ``fsync_us`` is the median of the last log syncs, ``terms_seen`` the number of terms since the start.
     ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.
     ``syncs`` has the durations of all log syncs, ``peers`` the leader's view of its followers, and ``durable_index``
-    the last entry on this server's disk; only the engine ``matchengine`` knows them.
+    the last entry on this server's disk; only the engine ``matchengine`` knows them.  It also has ``log`` and
+    ``traffic``, if the node has a metrics port.
     """
 
     address: str
@@ -86,6 +109,8 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     syncs: Histogram | None = None
     peers: tuple[PeerStatus, ...] = ()
     durable_index: Index = 0
+    log: LogFigures | None = None
+    traffic: Mapping[ServerId, PeerTraffic] = {}
 
 
 class Listener(Protocol):

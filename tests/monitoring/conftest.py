@@ -31,18 +31,20 @@ def run():
 
 @pytest.fixture
 def exchange(tmp_path):
-    """``async with exchange() as node``: it leads, and has every port."""
+    """``async with exchange() as node``: it has every port, and leads if it is bootstrapped."""
 
     @asynccontextmanager
-    async def start():
+    async def start(name="a", *, bootstrap=True, **settings):
         address, order_entry, metrics = free_addresses(3)
-        config = NodeConfig("a", address, tmp_path, bootstrap=True, order_entry=order_entry, metrics=metrics)
+        settings |= {"order_entry": order_entry, "metrics": metrics}
+        config = NodeConfig(name, address, tmp_path / name, bootstrap=bootstrap, **settings)
         node = RaftNode(config, SessionMachine(RecordedExchange()), (serve(exchange_services),))
         leads = asyncio.Event()
         node.on_leadership(lambda leading: leads.set() if leading else leads.clear())
         await node.start()
         try:
-            await leads.wait()
+            if bootstrap:
+                await leads.wait()
             yield node
         finally:
             await node.stop()

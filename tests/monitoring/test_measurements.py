@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from matchengine.engine import Failure, Outcome
 from matchengine.errors import NotLeaderError
 from matchengine.histogram import BOUNDS_S, Histogram
-from matchengine.runtime.measurements import AnswersCheck, Measurements
+from matchengine.raft.ready import SoftState
+from matchengine.raft.types import Role
+from matchengine.runtime import measurements
+from matchengine.runtime.measurements import AnswersCheck, MeasuredMachine, Measurements
 
 MINUTE = 60 * 10**9
 LOG = [(minute * MINUTE + second, b"%d.%d" % (minute, second)) for minute in range(1, 6) for second in (0, 7, 59)]
@@ -64,3 +69,32 @@ def test_proposals_are_counted_by_their_outcome():
     assert (measured.pending, sum(measured.commit.counts)) == (0, 1)
     assert measured.failed == {"NotLeaderError": 1}
     assert outcomes[0] == Outcome(7)
+
+
+def test_the_oldest_entry_without_an_outcome_has_an_age(monkeypatch):
+    measured, settle = Measurements(), []
+    for now in (10, 30, 70):
+        monkeypatch.setattr(measurements, "perf_counter_ns", lambda now=now: now)
+        settle.append(measured.proposal(lambda _: None))
+    ages = [measured.oldest_pending_ns()]
+    for number in (2, 0, 1):
+        settle[number](Outcome(7))
+        ages.append(measured.oldest_pending_ns())
+    assert ages == [60, 60, 40, 0]
+
+
+def test_changes_of_role_and_of_leader_are_counted():
+    measured = Measurements()
+    follower, candidate, leader = Role.FOLLOWER, Role.CANDIDATE, Role.LEADER
+    states = [(follower, "b"), (candidate, ""), (candidate, ""), (follower, "b"), (candidate, ""), (leader, "a")]
+    for term, (role, known) in enumerate(states):
+        measured.note(SoftState(role, term, known, ""))
+    changes = {roles: count for roles, count in measured.role_changes.items() if count}
+    assert changes == {(follower, candidate): 2, (candidate, follower): 1, (candidate, leader): 1}
+    assert measured.leader_changes == 2
+
+
+def test_a_restore_is_shown_while_it_lasts():
+    measured, seen = Measurements(), []
+    MeasuredMachine(SimpleNamespace(restore=lambda _: seen.append(measured.is_restoring)), measured).restore([])
+    assert (seen, measured.is_restoring) == ([True], False)

@@ -6,7 +6,7 @@ import asyncio
 import tracemalloc
 
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
+from prometheus_tools import samples
 
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.errors import BusyError, RefusedError
@@ -14,15 +14,6 @@ from matchengine.service import metrics as metrics_module
 from matchengine.service import metrics_port
 from matchengine.service.metrics import MetricsPage
 from matchengine.v1 import exchange_pb2 as pb
-
-
-def samples(page):
-    """Value by name and labels."""
-    found = {}
-    for family in text_string_to_metric_families(page.decode()):
-        for sample in family.samples:
-            found[sample.name.removeprefix("matchengine_"), *sample.labels.values()] = sample.value
-    return found
 
 
 async def rest_of(reader):

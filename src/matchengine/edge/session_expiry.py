@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.raft.types import Index
-from matchengine.sessions import Ending, IdleWatch, SessionMachine, expire_envelope, expire_sessions_envelope
+from matchengine.sessions import Ending, EndReason, IdleWatch, SessionMachine, expire_envelope, expire_sessions_envelope
 
 #: Looks in the time after which a session is idle, and the longest time between two looks.
 _LOOKS: Final = 10
@@ -33,6 +33,8 @@ class SessionExpiry:
         self.interval_ns = min(idle_ns // _LOOKS, _MAX_INTERVAL_NS)
         self._looked_ns = 0
         self._awake_ns = 0
+        #: How many sessions :meth:`new_endings` has returned, by the reason.
+        self.ended = dict.fromkeys(EndReason, 0)
 
     def leadership_changed(self) -> None:
         """Give every session its whole time again: while there was no leader, clients could not be heard."""
@@ -73,6 +75,7 @@ class SessionExpiry:
     def new_endings(self) -> list[Ending]:
         """The sessions that have ended since the last call, with the reasons; any node may ask."""
         endings = self._machine.endings(self._reported)
-        if endings:
-            self._reported = endings[-1].index
+        for ending in endings:
+            self._reported = ending.index
+            self.ended[ending.reason] += 1
         return endings

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import permutations
 from time import perf_counter_ns
 from typing import Final
 
@@ -14,7 +15,8 @@ from google_crc32c import extend
 
 from matchengine.engine import Done, Failure, Outcome
 from matchengine.histogram import Histogram
-from matchengine.raft.types import Entry
+from matchengine.raft.ready import SoftState
+from matchengine.raft.types import Entry, Role
 from matchengine.runtime.counted_calls import CountedCalls
 from matchengine.sessions import SessionMachine
 from matchengine.state_machine import Execution
@@ -61,22 +63,47 @@ class Measurements:
         self.commit = Histogram()
         #: How long the state machine worked on an entry.
         self.apply = Histogram()
-        #: Entries that were proposed at this node and have no outcome yet.
-        self.pending = 0
+        #: Since when each entry that was proposed at this node waits for its outcome, oldest first.
+        self._waiting: dict[object, int] = {}
         #: Proposals that failed, by the class of their error.
         self.failed: Counter[str] = Counter()
         #: How long the last restore from a snapshot took, in nanoseconds.
         self.restore_ns = 0
+        self.is_restoring = False
         self.answers = AnswersCheck()
         self.calls = CountedCalls()
+        #: By the old role and the new one.  All begin with 0: Prometheus sees no rise in a counter that appears.
+        self.role_changes = dict.fromkeys(permutations(Role, 2), 0)
+        #: How often this node has learned of a leader other than the last one.
+        self.leader_changes = 0
+        self._role = Role.FOLLOWER
+        self._leader = ""
+
+    @property
+    def pending(self) -> int:
+        """The number of entries that were proposed at this node and have no outcome yet."""
+        return len(self._waiting)
+
+    def oldest_pending_ns(self) -> int:
+        """For how long the oldest of them has waited; 0 without any."""
+        return perf_counter_ns() - next(iter(self._waiting.values())) if self._waiting else 0
+
+    def note(self, state: SoftState) -> None:
+        """The role, the term or the known leader has changed."""
+        if state.role is not self._role:
+            self.role_changes[self._role, state.role] += 1
+            self._role = state.role
+        if state.leader_id and state.leader_id != self._leader:
+            self.leader_changes += 1
+            self._leader = state.leader_id
 
     def proposal(self, done: Done) -> Done:
         """A callback in the place of ``done`` that also measures; for a proposal that begins now."""
-        started = perf_counter_ns()
-        self.pending += 1
+        key = object()
+        self._waiting[key] = perf_counter_ns()
 
         def settled(outcome: Outcome | Failure) -> None:
-            self.pending -= 1
+            started = self._waiting.pop(key)
             if isinstance(outcome, Failure):
                 self.failed[type(outcome.error).__name__] += 1
             else:
@@ -110,7 +137,11 @@ class MeasuredMachine:
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :class:`matchengine.state_machine.StateMachine`."""
         started = perf_counter_ns()
-        self._inner.restore(chunks)
+        self._measurements.is_restoring = True
+        try:
+            self._inner.restore(chunks)
+        finally:
+            self._measurements.is_restoring = False
         self._measurements.restore_ns = perf_counter_ns() - started
         self._measurements.answers.begin_again()
 

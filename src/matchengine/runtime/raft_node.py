@@ -273,6 +273,8 @@ class RaftNode:
 
     def soft_state_changed(self, state: SoftState) -> None:
         """See :class:`matchengine.engine.Listener`."""
+        if self.measurements is not None:
+            self.measurements.note(state)
         leading = state.role is Role.LEADER
         if leading is not self._leading:
             text = f"node %(node)s {_STANDING[leading]} in term %(term)d{': %(reason)s' if state.reason else ''}"

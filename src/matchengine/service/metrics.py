@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import time
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -23,7 +25,8 @@ from matchengine.raft.progress import Mode
 from matchengine.raft.types import Role
 
 if TYPE_CHECKING:
-    from matchengine.engine import EngineStatus
+    from matchengine.engine import EngineStatus, LogFigures
+    from matchengine.raft.settings import Timing
     from matchengine.runtime.counted_calls import CountedCalls
     from matchengine.runtime.measurements import Measurements
     from matchengine.runtime.raft_node import RaftNode
@@ -62,9 +65,10 @@ class MetricsPage:
         status = await self._node.status()
         is_readable = await self._is_readable()
         families += self._process.collect()
-        families += _of_status(status, self._node.config.timing.tick_ms / 1000)
+        families += _of_status(status, self._node.config.timing)
         if self._node.measurements is not None:
             families += _of_measurements(self._node.measurements)
+            families += _of_elections(self._node.measurements)
             families += _of_calls(self._node.measurements.calls)
         if is_readable:
             families += (_family(m.name, m.text, m.read(), m.label) for m in self._node.metrics)
@@ -135,17 +139,15 @@ def _family(name: str, text: str, value: float | Mapping[str, float], label: str
     return family
 
 
-def _durations(name: str, text: str, histogram: Histogram) -> Metric:
-    family = HistogramMetricFamily(_PREFIX + name, text)
-    buckets, count = [], 0
-    for bound, more in zip((*map(str, BOUNDS_S), "+Inf"), tuple(histogram.counts), strict=True):
-        count += more
-        buckets.append((bound, count))
-    family.add_metric([], buckets, histogram.total_ns / 1e9)
+def _durations(name: str, text: str, value: Histogram | Mapping[str, Histogram], label: str = "") -> Metric:
+    family = HistogramMetricFamily(_PREFIX + name, text, labels=[label] if label else [])
+    for key, histogram in value.items() if isinstance(value, Mapping) else [("", value)]:
+        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), accumulate(tuple(histogram.counts)), strict=True))
+        family.add_metric([key] if label else [], buckets, histogram.total_ns / 1e9)
     return family
 
 
-def _of_status(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
+def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     voters = status.configuration.voters()
     yield _family("has_leader", "Whether this node leads or knows a leader.", bool(status.leader_id))
     yield _family("is_leader", "Whether this node leads.", status.role is Role.LEADER)
@@ -166,7 +168,42 @@ def _of_status(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
         yield _family("leader_contact_seconds", text, status.last_contact_ms / 1000)
     if status.syncs is not None:
         yield _durations("sync_seconds", "How long a sync of the log took.", status.syncs)
-    yield from _of_peers(status, tick_s)
+    if status.log is not None:
+        yield from _of_log(status.log)
+        if status.role is Role.LEADER:
+            text = "On the leader: how many more voters may fail."
+            yield _family("failure_tolerance", text, _failure_tolerance(status, timing))
+    yield from _of_peers(status, timing.tick_ms / 1000)
+    yield from _of_traffic(status)
+
+
+def _failure_tolerance(status: EngineStatus, timing: Timing) -> int:
+    """The voters that have answered the leader within an election timeout, less a majority."""
+    heard = {peer.id for peer in status.peers if peer.last_contact * timing.tick_ms <= timing.election_timeout_ms}
+    voters = status.configuration.voters()
+    return len({status.id, *heard}.intersection(voters)) - (len(voters) // 2 + 1)
+
+
+def _of_log(log: LogFigures) -> Iterator[Metric]:
+    # The stamp may come from the clock of another leader.
+    age_ns = max(0, time.time_ns() - log.oldest_stamp_ns) if log.oldest_stamp_ns else 0
+    yield _family("oldest_entry_seconds", "Age of the oldest entry of this node's log.", age_ns / 1e9)
+    yield _family("segment_rotations_total", "Segments of the log that were begun behind a full one.", log.rotations)
+    yield _family("segment_removals_total", "Segments of the log that were removed behind a snapshot.", log.removals)
+    yield _family("segment_fill_seconds", "For how long the last full segment was written to.", log.filled_in_ns / 1e9)
+    text = "On the leader: the size of the entries that a follower does not have yet."
+    yield _family("peer_lag_bytes", text, log.lag_bytes, "peer")
+
+
+def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
+    """What this node has measured while it led."""
+    peers = status.traffic.items()
+    text = "From a heartbeat until its answer: the round trip to a follower."
+    yield _durations("peer_round_trip_seconds", text, {peer: each.heartbeats for peer, each in peers}, "peer")
+    text = "From the sending of entries until the answer, with the follower's sync."
+    yield _durations("peer_append_seconds", text, {peer: each.appends for peer, each in peers}, "peer")
+    text = "Snapshots that this node has begun to send to a follower."
+    yield _family("snapshots_sent_total", text, {peer: each.snapshots for peer, each in peers}, "peer")
 
 
 def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
@@ -185,6 +222,15 @@ def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     yield _family("peer_gets_snapshot", text, installing, "peer")
 
 
+def _of_elections(measured: Measurements) -> Iterator[Metric]:
+    text = "How often this node has learned of a leader other than the last one."
+    yield _family("leader_changes_total", text, measured.leader_changes)
+    changes = CounterMetricFamily(_PREFIX + "role_changes", "Changes of this node's role.", labels=["from", "to"])
+    for roles, count in measured.role_changes.items():
+        changes.add_metric([role.name.lower() for role in roles], count)
+    yield changes
+
+
 def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
     ended = CounterMetricFamily(_PREFIX + "calls", "gRPC calls of clients that have ended.", labels=["method", "code"])
     for labels, count in calls.ended.items():
@@ -198,9 +244,12 @@ def _of_measurements(measured: Measurements) -> Iterator[Metric]:
     yield _durations("commit_seconds", text, measured.commit)
     yield _durations("apply_seconds", "How long the state machine took to execute an entry.", measured.apply)
     yield _family("proposals_pending", "Entries that were proposed at this node and have no outcome.", measured.pending)
+    text = "Age of the oldest entry that was proposed at this node and is not committed and executed yet."
+    yield _family("oldest_pending_seconds", text, measured.oldest_pending_ns() / 1e9)
     text = "Entries that were proposed at this node and failed."
     yield _family("proposals_failed_total", text, measured.failed, "error")
     yield _family("restore_seconds", "How long the last restore from a snapshot took.", measured.restore_ns / 1e9)
+    yield _family("is_restoring", "Whether a snapshot replaces the state of this node now.", measured.is_restoring)
     text = "The last whole minute of the log, counted from the epoch."
     yield _family("answers_minute", text, measured.answers.minute)
     text = "Checksum of all answers in that minute: equal on all nodes with the same minute."

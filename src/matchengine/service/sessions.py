@@ -176,5 +176,11 @@ def add_sessions(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     machine = sessions_of(node)
     node.add_metric("sessions", "Open sessions of clients.", lambda: len(machine))
     node.add_metric("sessions_limit", "How many sessions may be open.", lambda: machine.limits.sessions)
+
+    def ended() -> dict[str, float]:
+        return {reason.name.lower(): count for reason, count in expiry.ended.items()}
+
+    text = "Sessions that were ended by others than their clients."
+    node.add_metric("sessions_ended_total", text, ended, "reason")
     node.run_until_stopped(end_idle_sessions(node, expiry))
     return (SERVICE,)

@@ -75,6 +75,12 @@ class SegmentedLog:
         self._handle: int | None = None
         self.sync_ns: deque[int] = deque(maxlen=_SYNCS_REMEMBERED)
         self.syncs = Histogram()
+        #: Segments that were begun behind a full one, and those that compaction has removed.
+        self.rotations = 0
+        self.removals = 0
+        #: For how long the last full segment was written to, since this log was opened.
+        self.filled_in_ns = 0
+        self._begun_ns = time.perf_counter_ns()
         with fuse.guard(f"opening the log in {directory}"):
             self._segments = self._load() or [self._create(1)]
             self._handle = fs.open(self._segments[-1].path, writable=True)
@@ -192,6 +198,7 @@ class SegmentedLog:
         with self._fuse.guard(f"compacting the log in {self._directory}"):
             while len(self._segments) > 1 and self._segments[0].last <= index:
                 self._remove(self._segments.pop(0))
+                self.removals += 1
                 self._end.sync()
 
     def reset(self, index: Index) -> None:
@@ -259,6 +266,9 @@ class SegmentedLog:
         self._segments.append(created)
         self._open_handle()
         self._end.sync()
+        now_ns = time.perf_counter_ns()
+        self.filled_in_ns, self._begun_ns = now_ns - self._begun_ns, now_ns
+        self.rotations += 1
 
     def _create(self, first: Index, needed: int = 0) -> Segment:
         capacity = max(self._segment_bytes, needed)

@@ -13,10 +13,11 @@ from typing import Final
 import grpc
 
 from matchengine.config import NodeConfig
-from matchengine.engine import EngineStatus, Listener, Settle
+from matchengine.engine import EngineStatus, Listener, LogFigures, Settle
 from matchengine.engines.native.disk_thread import DiskThread
 from matchengine.engines.native.founding import find_running, founding_state
 from matchengine.engines.native.leader_contact import LeaderContact
+from matchengine.engines.native.measured_network import MeasuredNetwork
 from matchengine.engines.native.peers_recovery import recover_if_asked
 from matchengine.engines.native.quiescence import Quiescence
 from matchengine.engines.native.rest import Rest
@@ -27,7 +28,7 @@ from matchengine.errors import StorageError
 from matchengine.raft.messages import Request
 from matchengine.raft.ready import SoftState
 from matchengine.raft.settings import RaftConfig
-from matchengine.raft.status import ServerStatus
+from matchengine.raft.status import PeerStatus, ServerStatus
 from matchengine.raft.types import EntryType, HardState, Restored, Role
 from matchengine.replica.contracts import InboundCall
 from matchengine.replica.replica import Replica
@@ -50,6 +51,8 @@ _PAUSE_BACKLOG: Final = 64
 #: replica.  A round of appends, syncs and answers costs the same for one entry as for many.
 _CROWD: Final = 8
 _GATHER_S: Final = 0.002
+#: The first entry of a cluster and that of each term have no time stamp, so the age of the log is that of a later one.
+_STAMPS_SEARCHED: Final = 64
 
 
 class NativeEngine:
@@ -134,13 +137,14 @@ class NativeEngine:
         self._network = GrpcNetwork(
             config.id, config.address, timing, lambda meta: (meta.size, snapshots.open(meta)), self._loop, self._tls
         )
+        self._measured = MeasuredNetwork(self._network) if config.metrics else None
         self.replica = Replica(
             RaftConfig(config.id, config.address, timing, trailing_entries=config.trailing_entries),
             restored,
             self._machine,
             rng=random.SystemRandom(),
             disk=self._disk,
-            network=self._network,
+            network=self._measured or self._network,
             worker=self._worker,
             clock=_WallClock(),
             snapshots=snapshots,
@@ -258,8 +262,21 @@ class NativeEngine:
             syncs=self._storage.log.syncs,
             peers=server.peers,
             durable_index=server.durable_index,
+            log=None if self._measured is None else self._log_figures(server.peers),
+            traffic={} if self._measured is None else self._measured.traffic(server.configuration),
         )
         done(status)
+
+    def _log_figures(self, peers: tuple[PeerStatus, ...]) -> LogFigures:
+        log, files = self.replica.core.log, self._storage.log
+        oldest = log.slice(log.first_index, min(log.last_index, log.first_index + _STAMPS_SEARCHED))
+        return LogFigures(
+            rotations=files.rotations,
+            removals=files.removals,
+            filled_in_ns=files.filled_in_ns,
+            oldest_stamp_ns=next((entry.appended_at for entry in oldest if entry.appended_at), 0),
+            lag_bytes={peer.id: log.size(peer.match, log.last_index) for peer in peers},
+        )
 
 
 class _WallClock:

@@ -1,0 +1,76 @@
+"""The metrics that need a second node, or a log that has been cut."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec.structs import replace
+from prometheus_tools import samples
+
+from matchengine import ExchangeClient
+from matchengine.engines.native import native_engine
+from matchengine.raft.progress import Mode
+from matchengine.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.raft.status import PeerStatus
+from matchengine.raft.types import Configuration, Server, Suffrage
+from matchengine.service.metrics import MetricsPage, _failure_tolerance
+from matchengine.sessions.envelopes import open_envelope
+
+
+async def until(node, holds):
+    """The first page of which ``holds(samples)``."""
+    while True:
+        if holds(found := samples(await MetricsPage(node).make())):
+            return found
+
+
+def test_the_leader_tells_of_its_log_and_of_a_follower_that_comes_and_goes(run, exchange, monkeypatch):
+    monkeypatch.setattr(native_engine, "open_storage", partial(native_engine.open_storage, segment_bytes=512))
+
+    async def scenario():
+        async with exchange(trailing_entries=1) as leader:
+            async with ExchangeClient(leader.config.address) as client:
+                for number in range(8):
+                    await client.add_instrument(f"S{number}", "0.01", "1")
+            await leader.snapshot()
+            found = await until(leader, lambda found: found["segment_removals_total",])
+            assert found["segment_rotations_total",] >= found["segment_removals_total",]
+            assert found["segment_fill_seconds",] > 0
+            assert (found["role_changes_total", "leader", "follower"], found["leader_changes_total",]) == (0, 1)
+            assert sum(n for name, n in found.items() if name[::2] == ("role_changes_total", "leader")) == 1
+            async with exchange("b", bootstrap=False) as follower:
+                await leader.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", follower.config.address))
+                await follower.wait_applied(await leader.barrier())
+                found = await until(leader, lambda found: found["peer_round_trip_seconds_sum", "b"])
+                assert found["peer_append_seconds_sum", "b"] > 0
+                assert found["snapshots_sent_total", "b"] >= 1
+                assert found["oldest_entry_seconds",] > 0
+                await until(leader, lambda found: not found["peer_lag_bytes", "b"])
+            await leader.propose_envelope(bytes(100))
+            assert samples(await MetricsPage(leader).make())["peer_lag_bytes", "b"] == 100
+            await leader.change_membership(ChangeMembership(ChangeKind.REMOVE_SERVER, "b"))
+            assert ("snapshots_sent_total", "b") not in samples(await MetricsPage(leader).make())
+
+    run(scenario())
+
+
+def test_sessions_that_expire_are_counted(run, exchange):
+    async def scenario():
+        async with exchange(session_idle_s=0.2) as node:
+            await node.propose_envelope(open_envelope("idle", 7))
+            found = await until(node, lambda found: found["sessions_ended_total", "expired"])
+        assert (found["sessions_ended_total", "expired"], found["sessions_ended_total", "evicted"]) == (1, 0)
+
+    run(scenario())
+
+
+def test_failure_tolerance_counts_the_voters_that_answer(run, exchange):
+    async def scenario():
+        async with exchange() as node:
+            alone, timing = await node.status(), node.config.timing
+        members = Configuration((*(Server(name, name) for name in "abc"), Server("d", "d", Suffrage.NONVOTER)))
+        for silent, tolerance in (("", 1), ("d", 1), ("b", 0), ("bc", -1)):
+            peers = tuple(PeerStatus(name, 0, 0, Mode.PROBE, 0, 0, 0, 10_000 * (name in silent), 0) for name in "bcd")
+            assert _failure_tolerance(replace(alone, configuration=members, peers=peers), timing) == tolerance
+
+    run(scenario())
