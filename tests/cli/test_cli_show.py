@@ -107,3 +107,21 @@ def test_trades_go_on_behind_those_that_the_nodes_have_forgotten(monkeypatch, ca
     printed = capsys.readouterr()
     assert "5 @ 1.00" in printed.out
     assert printed.err == "matchengine: ACME: the nodes no longer know some trades up to sequence 40\n"
+
+
+@pytest.mark.parametrize(
+    ("terms", "words"),
+    [
+        ({"time_in_force": pb.TIME_IN_FORCE_GTC}, ""),
+        ({"time_in_force": pb.TIME_IN_FORCE_AT_THE_CLOSE}, ", at the close"),
+        ({"time_in_force": pb.TIME_IN_FORCE_DAY, "expire_time": 10**18, "display_quantity": "2"}, ", showing 2, day"),
+        ({"time_in_force": pb.TIME_IN_FORCE_GTD, "expire_time": 10**18}, ", until 2001-09-09 01:46:40.000000"),
+        (
+            {"stop_price": "8", "trail": "1.50%", "self_trade": pb.SELF_TRADE_DECREMENT, "partner_order_id": 4},
+            ", stop 8, trail 1.50%, self trade decrement, or exchange id 4",
+        ),
+    ],
+)
+def test_an_open_order_is_shown_with_its_terms(terms, words):
+    order = pb.OrderResponse(found=True, side=pb.SIDE_BUY, symbol="ACME", price="9", **terms)
+    assert f"ACME @ 9{words}  leaves" in open_order_line(order)

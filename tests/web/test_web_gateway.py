@@ -118,7 +118,11 @@ async def count_down(cluster, gateway):
     assert post("order", **LIMIT, side="BUY", pegPriceType="MIDPOINT_PEG", pegFloating="true")["status"] == "NEW"
     assert post("countdownCancelAll", countdownTime=1, symbol="ACME")["code"] == -1104
     assert post("countdownCancelAll", countdownTime=60_000) == {"countdownTime": "60000"}
-    assert len(gateway.signed("GET", "/api/v3/openOrders", key)) == 3
+    until = {"timeInForce": "GTD", "goodTillDate": 7_000_000_000_000, "icebergQty": "1"}
+    assert post("order", **LIMIT | until, side="BUY", price="80")["icebergQty"] == "1"
+    day, _, _, iceberg = gateway.signed("GET", "/api/v3/openOrders", key)
+    assert (day["timeInForce"], day["icebergQty"]) == ("DAY", "0")
+    assert {name: iceberg[name] for name in until} == until
     post("countdownCancelAll", countdownTime=1)
 
     async def are_cancelled():

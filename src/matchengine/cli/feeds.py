@@ -165,7 +165,7 @@ def orders(
 
     On a terminal they are a table, which is updated in place, above the account's positions. Otherwise, and with
     `--json`, each open order is a line, and again after each change; an order that is no longer open is `closed`, in
-    JSON `"found":false`. Orders that come after the start are shown without stop price and peg; `matchengine order`
+    JSON `"found":false`. Orders that come after the start are shown without their terms; `matchengine order`
     has these.
 
     Parameters

@@ -87,7 +87,7 @@ def execution_line(report: pb.Report) -> str:
 def open_order_line(order: pb.OrderResponse) -> str:
     """An order that is open, or has just ended, in one line."""
     head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
-    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_of(order)}"
+    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_and_terms(order)}"
     amounts = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
     return f"{head}  {what}  {amounts if order.found else f'closed, {amounts}  {ending(order)}'}"
 
@@ -105,7 +105,7 @@ def order_table(orders: Sequence[pb.OrderResponse]) -> Table:
     for order in sorted(orders, key=lambda order: order.order_id):
         # As Text, because an id may look like markup.
         names = (Text(str(_name_of(order))), str(order.order_id), order.symbol, _SIDES[order.side].strip())
-        table.add_row(*names, _price_of(order), order.leaves_qty, order.cum_qty)
+        table.add_row(*names, _price_and_terms(order), order.leaves_qty, order.cum_qty)
     return table
 
 
@@ -124,6 +124,28 @@ def _price_of(order: pb.OrderResponse) -> str:
         return (order.price or "market") + (f", stop {order.stop_price}" if order.stop_price else "")
     peg = pb.Peg.Name(order.peg).removeprefix("PEG_").lower()
     return " ".join(filter(None, (peg, order.peg_offset))) + (f", {order.price}" if order.price else "")
+
+
+def _price_and_terms(order: pb.OrderResponse) -> str:
+    """The prices of an order, and those of its other terms that are not the usual ones."""
+    terms = [_price_of(order)]
+    if order.trail:
+        terms.append(f"trail {order.trail}")
+    if order.display_quantity:
+        terms.append(f"showing {order.display_quantity}")
+    if order.time_in_force == pb.TIME_IN_FORCE_GTD:
+        terms.append(f"until {moment(order.expire_time)}")
+    elif order.time_in_force not in (pb.TIME_IN_FORCE_UNSPECIFIED, pb.TIME_IN_FORCE_GTC):
+        terms.append(_words(pb.TimeInForce.Name(order.time_in_force).removeprefix("TIME_IN_FORCE_")))
+    if order.self_trade:
+        terms.append(_words(pb.SelfTrade.Name(order.self_trade)))
+    if order.partner_order_id:
+        terms.append(f"or exchange id {order.partner_order_id}")
+    return ", ".join(terms)
+
+
+def _words(name: str) -> str:
+    return name.lower().replace("_", " ")
 
 
 def trade_line(symbol: str, trade: pb.Trade) -> str:

@@ -283,8 +283,8 @@ class ExchangeReader:
     async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
         """Each open order of the account, then each order again after every change.
 
-        ``found`` is false when an order is no longer open.  Reports have no stop prices and pegs, so only the orders
-        that are open at the start have these, as they are then.
+        ``found`` is false when an order is no longer open.  Reports have no terms, such as stop prices, so only
+        the orders that are open at the start have these, as they are then.
         """
         after: int | None = None
         with_terms: dict[int, pb.OrderResponse] = {}
@@ -292,15 +292,15 @@ class ExchangeReader:
             # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
             after = page.sequence if after is None else after
             for order in page.orders:
-                if order.stop_price or order.peg:
-                    with_terms[order.order_id] = order
+                with_terms[order.order_id] = order
                 yield order
         async with aclosing(self.reports(after=after)) as reports:
             async for report in reports:
-                if report.exec_type == _TRIGGERED:
-                    with_terms.pop(report.order_id, None)
                 if report.order_id:  # the end of a mass cancellation is a report, too
-                    yield _standing(report, with_terms.get(report.order_id, _WITHOUT_TERMS))
+                    order = _standing(report, with_terms.pop(report.order_id, _WITHOUT_TERMS))
+                    if order.found:
+                        with_terms[order.order_id] = order
+                    yield order
 
     async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
         """What the account has bought less sold, by symbol, again after each change.
@@ -715,7 +715,8 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
 
 
 def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
-    """How an order stands after a report; its stop price and peg are those of ``terms``."""
+    """How an order stands after a report; what reports do not tell is taken from ``terms``."""
+    is_triggered = report.exec_type == _TRIGGERED
     return pb.OrderResponse(
         found=bool(report.leaves_qty.strip("0.")),
         order_id=report.order_id,
@@ -730,9 +731,13 @@ def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
         index=report.index,
         ord_status=report.ord_status,
         reason=report.reason,
-        stop_price=terms.stop_price,
+        stop_price="" if is_triggered else terms.stop_price,
         peg=terms.peg,
         peg_offset=terms.peg_offset,
+        time_in_force=terms.time_in_force,
+        expire_time=terms.expire_time,
+        display_quantity=terms.display_quantity,
+        trail="" if is_triggered else terms.trail,
     )
 
 

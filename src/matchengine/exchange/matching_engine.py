@@ -12,6 +12,7 @@ from typing import Final
 from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
 from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import Ratios
+from matchengine.exchange.kernel.codes import A_DAY, AUCTION_ONLY, OPENING_ONLY
 from matchengine.exchange.kernel.frozen import FrozenBooks
 from matchengine.exchange.kernel.frozen_positions import FrozenPositions
 from matchengine.exchange.kernel.frozen_sequences import FrozenSequences
@@ -35,7 +36,7 @@ from matchengine.exchange.snapshot import (
     encode_timers,
     encode_turn,
 )
-from matchengine.exchange.types import FLOATING, MAX_INT64, Limit, Phase, Reason, Rule, Side
+from matchengine.exchange.types import FLOATING, MAX_INT64, Limit, Phase, Reason, Rule, Side, TimeInForce
 
 #: Whether the kernel is compiled.  If not, its results are the same, and it is more than a hundred times slower.
 IS_COMPILED: Final = not isinstance(Kernel.step, FunctionType)
@@ -425,6 +426,10 @@ class MatchingEngine(BaseEngine):
         if not slot:
             return None
         order_id, account, cl_ord_id, side, price, leaves, cum, stop, group = self._kernel.order(slot)
+        display, end, trail, choice, partner = self._kernel.terms(slot)
+        # An order that waits for the close has a group as well, but follows nothing.
+        peg, offset = (reference_of(group) + FLOATING, offset_of(group)) if group and group != FOR_CLOSE else (0, 0)
+        auction = self._auction_of(side // 2, group, choice, end)
         # The kernel keeps unsigned ids as the signed numbers with the same bits.
         return OpenOrder(
             order_id % TWO_64,
@@ -436,9 +441,29 @@ class MatchingEngine(BaseEngine):
             leaves,
             cum,
             stop,
-            # An order that waits for the close has a group as well, but follows nothing.
-            *((reference_of(group) + FLOATING, offset_of(group)) if group and group != FOR_CLOSE else ()),
+            peg,
+            offset,
+            time_in_force=auction or self._time_in_force(end),
+            expire_time=0 if auction else end,
+            display=display,
+            trail=trail,
+            self_trade=choice if choice < AUCTION_ONLY else 0,
+            partner=partner % TWO_64,
         )
+
+    def _auction_of(self, instrument: int, group: int, choice: int, end: int) -> TimeInForce | None:
+        """The only auction that an order is for, if any; the kernel has that in the place of its SelfTrade."""
+        if choice == OPENING_ONLY:
+            return TimeInForce.AT_THE_OPENING
+        # Below level 4, an order is for whichever auction comes next, and has no end.
+        if choice == AUCTION_ONLY and not end and self.rule(instrument, Rule.PHASE) != Phase.CLOSING_AUCTION:
+            return TimeInForce.AT_THE_OPENING
+        return TimeInForce.AT_THE_CLOSE if choice == AUCTION_ONLY or group == FOR_CLOSE else None
+
+    def _time_in_force(self, end: int) -> TimeInForce:
+        if not end:
+            return TimeInForce.GTC
+        return TimeInForce.DAY if end % A_DAY == 0 and end - self.time <= A_DAY else TimeInForce.GTD
 
 
 class BatchExecution:

@@ -6,6 +6,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from matchengine.exchange.types import TimeInForce
+
 #: (price, quantity, number of orders).  The quantity is a sum and may exceed 2^63 - 1.
 Level: TypeAlias = tuple[int, int, int]
 
@@ -15,6 +17,10 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
 
     ``stop_price`` is 0 unless the order waits for it, and ``price`` is 0 for a market order that does.  If the price
     follows the book, ``price`` is the order's own limit, or 0, and ``peg`` a floating :class:`~.types.Peg`.
+
+    An order that ends at the next midnight is a DAY order, however it was sent.  ``trail`` is the distance of a
+    trailing stop, below 0 in hundredths of a percent.  Only orders outside the book keep ``self_trade``.  ``partner``
+    is an order id.
     """
 
     order_id: int
@@ -28,6 +34,12 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
     stop_price: int = 0
     peg: int = 0
     peg_offset: int = 0
+    time_in_force: int = TimeInForce.GTC
+    expire_time: int = 0
+    display: int = 0
+    trail: int = 0
+    self_trade: int = 0
+    partner: int = 0
 
 
 class AuctionResult(msgspec.Struct, frozen=True, gc=False):

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final
 
 import grpc
 
 from matchengine.edge.request_errors import InvalidArgumentError, NotFoundError
-from matchengine.exchange.client_ids import FIRST_TEXT, number_of
+from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, Reason
+from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
 from matchengine.feeds.finished_orders import last_report
 from matchengine.service.accounts import wire_account
 from matchengine.service.checks import require_at_most
@@ -21,8 +21,9 @@ from matchengine.service.gateway_sessions import wire_sessions
 from matchengine.service.grants import require_account, require_order, wire_grants
 from matchengine.service.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.service.node_exchange import engine_of, recorded_exchange_of
+from matchengine.service.open_orders import wire_order
 from matchengine.service.pauses import Turns, paced
-from matchengine.service.translation import Translator, format_offset
+from matchengine.service.translation import Translator
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
 
@@ -91,7 +92,7 @@ class MarketDataService(MarketDataServicer):
             order = engine.order(request.account, request.cl_ord_id)
         if order is not None:
             require_order(self._node, order.order_id, order.account)
-            return _order(engine, order, index)
+            return wire_order(engine, order, index)
         return await self._ended(request, engine, index)
 
     async def _ended(self, request: pb.OrderRequest, engine: MatchingEngine, index: int) -> pb.OrderResponse:
@@ -142,7 +143,7 @@ class MarketDataService(MarketDataServicer):
 
         index, (found, sequence) = await self._node.examine(look)
         return pb.OpenOrdersResponse(
-            orders=[_order(engine, order, index) for order in found[:MAX_ORDERS]],
+            orders=[wire_order(engine, order, index) for order in found[:MAX_ORDERS]],
             more=len(found) > MAX_ORDERS,
             sequence=sequence,
             index=index,
@@ -250,27 +251,6 @@ def add_levels(
                 price_ticks=price,
                 quantity_lots=min(quantity, MAX_INT64),
             )
-
-
-def _order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:
-    instrument = engine.instruments[order.instrument - 1]
-    return pb.OrderResponse(
-        found=True,
-        order_id=order.order_id,
-        account=order.account,
-        cl_ord_id=order.cl_ord_id,
-        text_id=engine.client_ids.text(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else "",
-        symbol=instrument.symbol,
-        side=cast("pb.Side", order.side),
-        price=format_price(instrument, order.price) if order.price else "",
-        stop_price=format_price(instrument, order.stop_price) if order.stop_price else "",
-        leaves_qty=format_quantity(instrument, order.leaves_qty),
-        cum_qty=format_quantity(instrument, order.cum_qty),
-        index=index,
-        ord_status=chr(OrdStatus.PARTIALLY_FILLED if order.cum_qty else OrdStatus.NEW),
-        peg=cast("pb.Peg", order.peg % FLOATING),
-        peg_offset=format_offset(instrument, order.peg_offset),
-    )
 
 
 def add_market_data(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

@@ -267,6 +267,13 @@ def _trail(instrument: Instrument, text: str) -> tuple[Trail, int, Reason]:
     return (Trail.PERCENT, *parse_price(_PERCENT, text[:-1]))
 
 
+def format_trail(instrument: Instrument, distance: int) -> str:
+    """The text of a distance in ticks, or below 0 in hundredths of a percent; "" for 0."""
+    if distance < 0:
+        return f"{format_price(_PERCENT, -distance)}%"
+    return format_price(instrument, distance) if distance else ""
+
+
 def _cancel_all(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
     request, number, invalid = command.cancel_all, 0, Reason.NONE
     if request.symbol:

@@ -806,7 +806,7 @@ class OrderRequest(_message.Message):
     def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
-    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset")
+    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id")
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
@@ -824,6 +824,12 @@ class OrderResponse(_message.Message):
     TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     PEG_FIELD_NUMBER: _ClassVar[int]
     PEG_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TIME_IN_FORCE_FIELD_NUMBER: _ClassVar[int]
+    EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
+    DISPLAY_QUANTITY_FIELD_NUMBER: _ClassVar[int]
+    TRAIL_FIELD_NUMBER: _ClassVar[int]
+    SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
+    PARTNER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     found: bool
     order_id: int
     account: int
@@ -841,7 +847,13 @@ class OrderResponse(_message.Message):
     text_id: str
     peg: Peg
     peg_offset: str
-    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ...) -> None: ...
+    time_in_force: TimeInForce
+    expire_time: int
+    display_quantity: str
+    trail: str
+    self_trade: SelfTrade
+    partner_order_id: int
+    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
     __slots__ = ("account", "after_order_id")

@@ -48,9 +48,23 @@ def _body(order: Order) -> dict[str, Any]:
         "timeInForce": order.time_in_force,
         "type": order.type,
         "side": order.side,
-        "selfTradePreventionMode": "NONE",
-        **({"stopPrice": order.stop_price} if order.stop_price else {}),
+        "selfTradePreventionMode": order.self_trade,
+        **_terms(order),
     }
+
+
+def _terms(order: Order) -> dict[str, Any]:
+    """The fields that only some orders have."""
+    terms: dict[str, Any] = {
+        "stopPrice": order.stop_price,
+        "icebergQty": order.iceberg_quantity,
+        "goodTillDate": order.good_till_ms,
+    }
+    if order.trail.endswith("%"):
+        terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
+    else:
+        terms["trailingAmount"] = order.trail
+    return {name: value for name, value in terms.items() if value}
 
 
 def queried(order: Order) -> dict[str, Any]:
@@ -58,7 +72,7 @@ def queried(order: Order) -> dict[str, Any]:
     return {
         **_body(order),
         "stopPrice": order.stop_price or "0",
-        "icebergQty": "0",
+        "icebergQty": order.iceberg_quantity or "0",
         "time": order.created_ms,
         "updateTime": order.updated_ms,
         "workingTime": order.created_ms,

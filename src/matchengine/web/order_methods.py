@@ -79,6 +79,8 @@ def _as_sent(parameters: Parameters, reports: list[pb.Report], exchange_time: in
     order.kind = parameters.text("type")
     order.time_in_force = parameters.optional("timeInForce") or "GTC"
     order.stop_price = parameters.optional("stopPrice")
+    order.iceberg_quantity = parameters.optional("icebergQty")
+    order.self_trade = parameters.optional("selfTradePreventionMode") or "NONE"
     return order, fills
 
 

@@ -1,7 +1,7 @@
 """The orders and fills of an account, added up from the reports of the exchange.
 
-Reports do not tell an order's type or its time in force.  Both follow from what they tell, as far as possible; the
-answer to a new order has what the caller has sent.
+Reports do not tell an order's type or its time in force.  The query of an open order tells its terms, and the answer
+to a new order has what the caller has sent.  Otherwise both follow from the reports, as far as possible.
 """
 
 from __future__ import annotations
@@ -15,11 +15,14 @@ import msgspec
 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.numbers import ZERO, amount, milliseconds, plain, total
+from matchengine.web.order_requests import SELF_TRADES, TIMES_IN_FORCE
 
 #: So many of an account's finished orders and fills are kept.
 MOST_KEPT: Final = 10_000
 
 _SIDES: Final = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
+_TIMES_IN_FORCE: Final = {value: name for name, value in TIMES_IN_FORCE.items()}
+_SELF_TRADES: Final = {value: name for name, value in SELF_TRADES.items()}
 _STATUSES: Final = {
     "0": "NEW",
     "1": "PARTIALLY_FILLED",
@@ -84,6 +87,10 @@ class Order(msgspec.Struct):
     status: str = "NEW"
     kind: str = ""
     time_in_force: str = "GTC"
+    good_till_ms: int = 0
+    iceberg_quantity: str = ""
+    trail: str = ""
+    self_trade: str = "NONE"
     created_ms: int = 0
     updated_ms: int = 0
     #: The command with which it came to the book: entry and place.
@@ -163,6 +170,12 @@ def found_order(found: pb.OrderResponse, known: Order | None) -> Order:
         executed=found.cum_qty,
         amount=None if cum else ZERO,
         status=_status(found),
+        # Neither an order that has ended nor a node of an older program tells its terms.
+        time_in_force=_TIMES_IN_FORCE.get(found.time_in_force, "GTC"),
+        good_till_ms=milliseconds(found.expire_time) if found.time_in_force == pb.TIME_IN_FORCE_GTD else 0,
+        iceberg_quantity=found.display_quantity,
+        trail=found.trail,
+        self_trade=_SELF_TRADES[found.self_trade],
     )
     if known is not None:
         order.created_ms, order.updated_ms = known.created_ms, known.updated_ms

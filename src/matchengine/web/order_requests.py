@@ -9,7 +9,7 @@ from matchengine.web.api_errors import ApiError, missing, not_allowed
 from matchengine.web.parameters import Parameters
 
 _SIDES: Final = {"BUY": pb.SIDE_BUY, "SELL": pb.SIDE_SELL}
-_TIMES_IN_FORCE: Final = {
+TIMES_IN_FORCE: Final = {
     "GTC": pb.TIME_IN_FORCE_GTC,
     "IOC": pb.TIME_IN_FORCE_IOC,
     "FOK": pb.TIME_IN_FORCE_FOK,
@@ -20,7 +20,7 @@ _TIMES_IN_FORCE: Final = {
     "OPG": pb.TIME_IN_FORCE_AT_THE_OPENING,
     "CLS": pb.TIME_IN_FORCE_AT_THE_CLOSE,
 }
-_SELF_TRADES: Final = {
+SELF_TRADES: Final = {
     "NONE": pb.SELF_TRADE_ALLOWED,
     "EXPIRE_TAKER": pb.SELF_TRADE_CANCEL_NEWEST,
     "EXPIRE_MAKER": pb.SELF_TRADE_CANCEL_OLDEST,
@@ -83,7 +83,7 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     _set_stop(order, kind, parameters)
     if parameters.has("selfTradePreventionMode"):
         error = ApiError(-1130, "Data sent for parameter 'selfTradePreventionMode' is not valid.")
-        order.self_trade = parameters.choice("selfTradePreventionMode", _SELF_TRADES, error)
+        order.self_trade = parameters.choice("selfTradePreventionMode", SELF_TRADES, error)
     return order
 
 
@@ -98,7 +98,7 @@ def _set_time_in_force(order: pb.NewOrder, kind: Kind, parameters: Parameters) -
     # Clients send the usual one with every order.
     if not kind.needs_time_in_force and parameters.optional("timeInForce") in ("", "GTC"):
         return
-    order.time_in_force = parameters.choice("timeInForce", _TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
+    order.time_in_force = parameters.choice("timeInForce", TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         order.expire_time = parameters.number("goodTillDate", high=2**63 // 1_000_000) * 1_000_000
 

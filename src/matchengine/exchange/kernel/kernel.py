@@ -461,6 +461,23 @@ class Kernel:
             int(books.group_of(n)),
         )
 
+    def terms(self, n: i64) -> tuple[int, int, int, int, int]:
+        """What the order in a slot shows at a time, its end, its trail, its SelfTrade and the id of its partner.
+
+        Each is 0 if it has none; see :mod:`.order_terms` and :mod:`.trailing_stops`.
+        """
+        self._require_sound()
+        books, terms, agenda = self._books, self._books.terms, self._books.agenda
+        t = i64(books.orders.terms[n])
+        entry, trail, partner = i64(terms.entry[t]), i64(terms.trail[t]), i64(terms.partner[t])
+        return (
+            int(terms.display[t]),
+            int(agenda.times.key[agenda.entries.level(entry)]) if entry != 0 else 0,
+            int(books.trailing.entries.cl_ord_id[trail]) if trail != 0 else 0,
+            int(i64(terms.self_trade[t])),
+            int(books.orders.order_id[partner]) if partner != 0 else 0,
+        )
+
     def _require_sound(self) -> None:
         if self._is_broken:
             raise RuntimeError("the books are not sound: a command ended in the middle")
