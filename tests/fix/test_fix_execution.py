@@ -6,8 +6,9 @@ import asyncio
 
 import pytest
 
+from matchengine.fix import order_terms
 from matchengine.fix.codec import Message
-from matchengine.fix.execution import MessageExecutor, together
+from matchengine.fix.execution import MessageExecutor
 from matchengine.fix.reports import OrderReports
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -94,12 +95,25 @@ def test_a_cancellation_names_the_request_that_has_caused_it(exchange):
     assert not exchange.reports.cancels
 
 
-def test_requests_to_cancel_the_same_order_are_executed_one_by_one():
+def test_requests_to_cancel_the_same_order_are_executed_one_by_one(exchange):
     """The first one may come before the order."""
+    together = exchange.executor.take_together
     waiting = [request("F", "c1"), request("D", "7"), request("F", "c2", "8"), request("F", "c3")]
     assert together(waiting) == waiting[:3]
     assert together(waiting[3:]) == waiting[3:]
     assert together([request("H", "7"), *waiting]) == []
+
+
+def test_an_order_and_its_replacements_are_executed_together_if_their_terms_agree(exchange):
+    waiting = [request("D", "7"), request("G", "8"), request("G", "9", "8"), request("G", "10", "9")]
+    waiting[2].values[59], waiting[3].values[59] = "0", "1"
+    assert exchange.executor.take_together(waiting) == waiting[:3]
+
+
+def test_the_terms_of_only_so_many_orders_are_kept(exchange, monkeypatch):
+    monkeypatch.setattr(order_terms, "_MOST_KNOWN", 1)
+    waiting = [request("D", "6"), request("D", "7"), request("G", "8")]
+    assert exchange.executor.take_together(waiting) == waiting[:2]
 
 
 def test_the_status_after_a_cancel_request_names_the_order(exchange):
@@ -163,9 +177,11 @@ def test_a_replacement_cannot_change_a_stop_price(exchange, flags):
     """A repetition asks first for an order with the new client id, which nobody knows."""
     replacement = request("G", "8")
     replacement.values |= {38: "1", 99: "11", 52: "20270101-00:00:00", 60: "20270101-00:00:00", **flags}
-    exchange.states = [*[pb.OrderResponse(known_since=1)] * len(flags), pb.OrderResponse(found=True, stop_price="10")]
+    waiting = pb.OrderResponse(found=True, side=pb.SIDE_BUY, stop_price="10")
+    exchange.states = [*[pb.OrderResponse(known_since=1)] * len(flags), waiting]
     (answer,) = asyncio.run(exchange.executor.look_and_execute(replacement))
-    assert (answer.kind, dict(answer.body)[58]) == ("9", "the stop price of an order cannot be changed")
+    assert answer.kind == "9"
+    assert dict(answer.body)[58].startswith("StopPx(99) 11 is not the order's 10, and a replacement cannot change it")
 
 
 @pytest.mark.parametrize(("status", "leaves", "code"), [("0", "5", 1), ("2", "0", 0), ("8", "0", 1)])

@@ -73,6 +73,11 @@ def use_every_kind_of_order(alice):
     assert (text(status), status.get(99), status.get(790)) == ("8 150=I 39=0 11=stop 151=10 14=0 6=0", "101.00", "q")
     alice.replace("higher", "stop-limit", 1, 10, "103", (40, 4), (99, "101"))
     assert text(alice.expect(1)[0]) == "8 150=5 39=0 11=higher 41=stop-limit 151=10 14=0 6=0"
+    alice.replace("larger", "iceberg", 1, 120, "95", (59, 1), (111, 10))
+    alice.replace("for-today", "larger", 1, 120, "95", (59, 0), (111, 10))
+    replaced, rejected = alice.expect(2)
+    assert (replaced.get(150), rejected.type) == ("5", "9")
+    assert rejected.get(58).startswith("TimeInForce(59) 0 is not the order's 1")
     alice.send("q", (11, "end"), (530, 1), SYMBOL, NOW)
     assert text(alice.expect(8)[7]) == "r 531=1 533=7"
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from decimal import Decimal
 from typing import Final, NamedTuple
 
 from matchengine.client.exchange import ExchangeReader
@@ -65,8 +64,28 @@ class MessageExecutor:
         #: The types and client ids of reports that the client gets again.
         self.heard: set[tuple[str, str]] = set()
 
+    def take_together(self, waiting: Iterable[Message]) -> list[Message]:
+        """The first messages, as far as they can be executed together; none if the first needs a look at the orders.
+
+        Of two requests to cancel an order, the first may be rejected.  Only its answer tells which one a report is
+        about.  The terms of the orders are noted, so the caller has to execute what it gets.
+        """
+        found: list[Message] = []
+        canceled: set[str] = set()
+        for message in waiting:
+            if message.is_known or message.type not in _COMMANDS or _is_repeated(message):
+                break
+            if message.type == "F":
+                if message.get(41) in canceled:
+                    break
+                canceled.add(message.get(41))
+            elif message.type != "q" and not self._reports.sent.take(message):
+                break
+            found.append(message)
+        return found
+
     async def execute(self, messages: Sequence[Message]) -> list[OutgoingMessage]:
-        """Execute messages that :func:`together` has found."""
+        """Execute messages that :meth:`take_together` has found."""
         commands: list[pb.Command] = []
         senders: list[Message] = []
         refused: list[tuple[Message, str]] = []
@@ -91,6 +110,8 @@ class MessageExecutor:
 
     async def _rejection(self, message: Message, reason: str) -> OutgoingMessage:
         now = time.time_ns()
+        if message.type in ("D", "G"):
+            self._reports.sent.forget(message.get(11))
         if message.type == "D":
             body = reports.rejected_order(message, self._account, reason, self.new_id(), now)
             return OutgoingMessage(reports.EXECUTION_REPORT, body)
@@ -115,7 +136,7 @@ class MessageExecutor:
     # --- messages that depend on how an order is now -------------------------------------------
 
     async def look_and_execute(self, message: Message) -> list[OutgoingMessage]:
-        """Execute a message for which :func:`is_plain` is false."""
+        """Execute a message that :meth:`take_together` has not taken."""
         if message.is_known and message.type != "H":
             return await self._answer_again(message)
         if message.type == "H":
@@ -125,9 +146,16 @@ class MessageExecutor:
         return await self._execute_alone(message)
 
     async def _execute_alone(self, message: Message) -> list[OutgoingMessage]:
-        """Execute a message, but not a replacement that would change a stop price."""
-        if message.type == "G" and message.get(99) and not await self._has_stop_price(message):
-            return [await self._rejection(message, "the stop price of an order cannot be changed")]
+        """Execute an order or a replacement, unless that would change a term that cannot change."""
+        if not self._reports.sent.take(message):
+            order = await self._order(message.get(41))
+            try:
+                # Without an open order, the exchange rejects the replacement.
+                if order is not None and order.found:
+                    self._reports.sent.check(message, order)
+            except ValueError as error:
+                await self._until_told()
+                return [await self._rejection(message, str(error))]
         return await self.execute([message])
 
     async def _answer_again(self, message: Message) -> list[OutgoingMessage]:
@@ -143,11 +171,6 @@ class MessageExecutor:
         if message.type == "G" and (order is None or order.ord_status in ("", "8")):
             order = await self._told_order(message.get(41))
         return [self.status(order or pb.OrderResponse(), message)]
-
-    async def _has_stop_price(self, message: Message) -> bool:
-        """Whether an order waits for the stop price that its replacement repeats, or for none any more."""
-        order = await self._order(message.get(41))
-        return order is None or not order.stop_price or Decimal(order.stop_price) == Decimal(message.get(99))
 
     async def _execute_once(self, message: Message) -> list[OutgoingMessage]:
         """Execute a message that the exchange does not know; tell how the order is that it knows."""
@@ -202,29 +225,6 @@ class MessageExecutor:
         average = traded.average if traded is not None and traded.quantity == order.cum_qty else "0"
         body = reports.order_status(order, request, self._account, average, time.time_ns())
         return OutgoingMessage(reports.EXECUTION_REPORT, body)
-
-
-def is_plain(message: Message) -> bool:
-    """Whether a message can be executed without a look at the orders."""
-    if message.is_known or message.type not in _COMMANDS:
-        return False
-    return not ((message.type == "G" and message.get(99)) or _is_repeated(message))
-
-
-def together(waiting: Iterable[Message]) -> list[Message]:
-    """The first messages, as far as they can be executed together; none if the first one needs a look at the orders.
-
-    Of two requests to cancel an order, the first may be rejected.  Only its answer tells which one a report is about.
-    """
-    found: list[Message] = []
-    canceled: set[str] = set()
-    for message in waiting:
-        if not is_plain(message) or (message.type == "F" and message.get(41) in canceled):
-            break
-        if message.type == "F":
-            canceled.add(message.get(41))
-        found.append(message)
-    return found
 
 
 def _is_repeated(message: Message) -> bool:

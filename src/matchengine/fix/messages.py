@@ -99,7 +99,7 @@ SESSION: Final = {
 ORDERS: Final = {
     "D": Layout((11, 55, 54, 60, 40), _INSTRUMENT | _NOTES | _TERMS, _PARTIES),
     "F": Layout((41, 11, 55, 54, 60), _INSTRUMENT | {1, 37, 38, 58}, _PARTIES),
-    "G": Layout((41, 11, 55, 54, 60, 40), _INSTRUMENT | _NOTES | {18, 37, 38, 44, 59, 99}, _PARTIES),
+    "G": Layout((41, 11, 55, 54, 60, 40), _INSTRUMENT | _NOTES | _TERMS | {37}, _PARTIES),
     "H": Layout((11, 55, 54), _INSTRUMENT | {1, 37, 790}, _PARTIES),
     "q": Layout((11, 530, 60), _INSTRUMENT | {1, 54, 55, 58}),
 }

@@ -22,7 +22,7 @@ _ORD_TYPES: Final = {
     "4": pb.ORD_TYPE_STOP_LIMIT,
 }
 #: TimeInForce (59).
-_TIMES_IN_FORCE: Final = {
+TIMES_IN_FORCE: Final = {
     "": pb.TIME_IN_FORCE_DAY,
     "0": pb.TIME_IN_FORCE_DAY,
     "1": pb.TIME_IN_FORCE_GTC,
@@ -33,15 +33,15 @@ _TIMES_IN_FORCE: Final = {
     "7": pb.TIME_IN_FORCE_AT_THE_CLOSE,
 }
 #: OrdType (40): an order whose price follows another one.
-_PEGGED: Final = "P"
+PEGGED: Final = "P"
 #: ExecInst (18), which may have the first of these beside a peg.
 _POST_ONLY: Final = "6"
-_PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
-_TRAILING: Final = "a"
+PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
+TRAILING: Final = "a"
 #: PegMoveType (835): the price does not follow the market.
-_FIXED: Final = "1"
+FIXED: Final = "1"
 #: PegOffsetType (836): hundredths of a percent.
-_BASIS_POINTS: Final = "1"
+BASIS_POINTS: Final = "1"
 
 
 def check_account(message: Message, account: int) -> None:
@@ -75,8 +75,8 @@ def _fill_order(order: pb.NewOrder, message: Message) -> None:
     order.side = _side(message)
     order.quantity = _quantity(message)
     order.price = values.get(44, "")
-    order.time_in_force = time_in_force = _TIMES_IN_FORCE[values.get(59, "")]
-    if values[40] == _PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
+    order.time_in_force = time_in_force = TIMES_IN_FORCE[values.get(59, "")]
+    if values[40] == PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
         _fill_pegged(order, message)
     else:
         order.ord_type = _ORD_TYPES[values[40]]
@@ -95,26 +95,31 @@ def _fill_order(order: pb.NewOrder, message: Message) -> None:
         raise ValueError("ExpireTime(126) and ExpireDate(432) need a TimeInForce(59) 6")
 
 
+def peg_of(message: Message) -> str:
+    """ExecInst (18) without post-only."""
+    return message.get(18).replace(_POST_ONLY, "").strip()
+
+
 def _fill_pegged(order: pb.NewOrder, message: Message) -> None:
     """An order whose price comes from the best prices, or whose stop price follows the trades."""
-    how, offset = message.get(18).replace(_POST_ONLY, "").strip(), message.get(211)
-    is_fixed = message.get(835) == _FIXED
-    is_trailing = how == _TRAILING and bool(offset) and not is_fixed
-    if message.get(40) != _PEGGED or message.get(99) or not (is_trailing or how in _PEGS):
+    how, offset = peg_of(message), message.get(211)
+    is_fixed = message.get(835) == FIXED
+    is_trailing = how == TRAILING and bool(offset) and not is_fixed
+    if message.get(40) != PEGGED or message.get(99) or not (is_trailing or how in PEGS):
         raise ValueError(
             "a trailing stop has OrdType(40) P, ExecInst(18) a and PegOffsetValue(211), other pegged orders have "
             "ExecInst(18) R, P or M; neither has a StopPx(99)"
         )
     if not is_trailing:
-        if message.get(836) == _BASIS_POINTS:
+        if message.get(836) == BASIS_POINTS:
             raise ValueError("PegOffsetType(836) 1 is only for trailing stops")
         order.ord_type = pb.ORD_TYPE_LIMIT
-        order.peg = _PEGS[how]
+        order.peg = PEGS[how]
         order.peg_offset = offset
         order.floating = not is_fixed
         return
     distance = offset.removeprefix("-")
-    order.trail = f"{Decimal(distance) / 100:f}%" if message.get(836) == _BASIS_POINTS else distance
+    order.trail = f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance
     order.ord_type = pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP
 
 
@@ -131,7 +136,8 @@ def _fill_replacement(change: pb.ReplaceOrder, message: Message) -> None:
         raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
     change.orig_text_id = message.get(41)
     change.text_id = message.get(11)
-    change.price = message.get(44)
+    # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
+    change.price = "" if message.get(835) == FIXED else message.get(44)
     change.quantity = _quantity(message)
     change.post_only = _POST_ONLY in message.get(18)
 

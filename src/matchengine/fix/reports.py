@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.fix.codec import Message
+from matchengine.fix.order_terms import SentTerms, told_terms
 from matchengine.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -63,6 +64,8 @@ class OrderReports:
         self._ended_before: dict[int, Traded] = {}
         #: The ClOrdIDs of cancel requests that are under way, oldest first, by the number of the order's client id.
         self.cancels: dict[int, list[str]] = {}
+        #: Reports tell when these are outdated.
+        self.sent = SentTerms()
 
     def packed(self, report: pb.Report, position: int) -> str:
         """The packed fields of an ExecutionReport for the report at a position of the account's feed."""
@@ -72,6 +75,8 @@ class OrderReports:
         id_ending, time = _times(report.exchange_time)
         is_over = not leaves.strip("0.")
         has_traded = bool(traded.strip("0."))
+        if is_over:
+            self.sent.forget(report.text_id or str(report.cl_ord_id))
         more = ""
         if not is_over or status == "2":
             quantity = leaves if not has_traded else traded if is_over else _sum(leaves, traded)
@@ -128,7 +133,9 @@ class OrderReports:
             return f"11={request}\x0141={name}\x01"
         original = report.orig_cl_ord_id
         if original and original != report.cl_ord_id:
-            return f"11={name}\x0141={report.orig_text_id or original}\x01"
+            old_name = report.orig_text_id or str(original)
+            self.sent.forget(old_name)
+            return f"11={name}\x0141={old_name}\x01"
         return f"11={name}\x01"
 
     def end_cancel(self, order: int, request: str) -> None:
@@ -157,8 +164,8 @@ class OrderReports:
             return Traded(quantity, f"{round(amount / Decimal(quantity), _AVERAGE_DECIMALS).normalize():f}")
 
     def forget(self) -> None:
-        """Forget what was traded, because some trades were missed."""
-        for known in (self._amounts, self._ended, self._ended_before):
+        """Forget what is known of the orders, because some reports were missed."""
+        for known in (self._amounts, self._ended, self._ended_before, self.sent):
             known.clear()
 
 
@@ -242,11 +249,9 @@ def order_status(order: pb.OrderResponse, request: Message | None, account: int,
         # A request to change an order has an id of its own.
         body += [(tag, request.get(tag)) for tag in (41, 790) if request.get(tag)]
     if order.found:
-        body.append((38, _sum(order.leaves_qty, order.cum_qty)))
+        body += [(38, _sum(order.leaves_qty, order.cum_qty)), *told_terms(order).items()]
     if order.price:
         body.append((44, order.price))
-    if order.stop_price:
-        body.append((99, order.stop_price))
     if status == "8":
         body.append((58, order.reason or "the exchange does not know this order"))
     return [*body, (151, order.leaves_qty or 0), (14, order.cum_qty or 0), (6, average), (60, format_time(now))]

@@ -23,7 +23,7 @@ from matchengine.exchange.types import Reason
 from matchengine.fix import reports
 from matchengine.fix.client_connection import ClientConnection
 from matchengine.fix.codec import Message
-from matchengine.fix.execution import MessageExecutor, OutgoingMessage, is_plain, together
+from matchengine.fix.execution import MessageExecutor, OutgoingMessage
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import QUERIES
 from matchengine.fix.queries import Queries
@@ -294,9 +294,10 @@ class FixTrader:
         """Execute the client's messages, until cancelled."""
         while True:
             await self._has_waiting.wait()
-            some = together(islice(self._waiting, _MOST_TOGETHER)) or [self._waiting[0]]
+            plain = self._execution.take_together(islice(self._waiting, _MOST_TOGETHER))
+            some = plain or [self._waiting[0]]
             self._taken = len(some)
-            if is_plain(some[0]):
+            if plain:
                 answers = await self._execution.execute(some)
             elif some[0].type in QUERIES:
                 answers = await self._queries.answer(some[0])
