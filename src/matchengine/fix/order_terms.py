@@ -35,7 +35,7 @@ _NAMES: Final = {
     110: "MinQty",
 }
 #: All but ExecInst and Price, which are terms only in part.
-_TAGS: Final = tuple(_NAMES.keys() - {18, 44})
+_TAGS: Final = frozenset(_NAMES) - {18, 44}
 _DECIMALS: Final = frozenset({44, 99, 110, 111, 211})
 #: The exchange keeps these only while a stop order waits, or a price follows the book.
 _OF_TYPE: Final = frozenset({18, 40, 44, 99, 211, 835, 836})
@@ -52,7 +52,7 @@ _MOST_KNOWN: Final = 10_000
 def terms_of(message: Message) -> FixTerms:
     """The terms that a new order has, or that a replacement names."""
     values = message.values
-    terms = {tag: values[tag] for tag in _TAGS if tag in values}
+    terms = {tag: values[tag] for tag in _TAGS.intersection(values)}
     if 18 in values and (peg := peg_of(message)):
         terms[18] = peg
     if 44 in values and values.get(835) == FIXED:

@@ -131,15 +131,17 @@ def _expire_time(message: Message) -> int:
 
 
 def _fill_replacement(change: pb.ReplaceOrder, message: Message) -> None:
-    if message.get(11) == message.get(41):
+    values = message.values
+    if values[11] == values[41]:
         # Reports about the order could not tell which of the two requests they answer.
         raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
-    change.orig_text_id = message.get(41)
-    change.text_id = message.get(11)
+    change.orig_text_id = values[41]
+    change.text_id = values[11]
     # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
-    change.price = "" if message.get(835) == FIXED else message.get(44)
+    change.price = "" if values.get(835) == FIXED else values.get(44, "")
     change.quantity = _quantity(message)
-    change.post_only = _POST_ONLY in message.get(18)
+    if 18 in values:
+        change.post_only = _POST_ONLY in values[18]
 
 
 def _mass_cancel(message: Message) -> pb.CancelAll:
@@ -154,7 +156,8 @@ def _side(message: Message) -> pb.Side:
 
 
 def _quantity(message: Message) -> str:
+    quantity = message.values.get(38)
     # An empty quantity would leave that of the order as it is.
-    if not message.get(38):
+    if not quantity:
         raise ValueError("OrderQty(38) is missing")
-    return message.get(38)
+    return quantity
