@@ -55,7 +55,7 @@ from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_ACCOUNTS, MAX_INSTRUMENTS
-from matchengine.exchange.types import MAX_INT64, MAX_RANGES
+from matchengine.exchange.types import MAX_INT64, MAX_RANGES, Rule
 
 #: order id, cl_ord_id, account, key (the negated price of a buy, the price of a sell), leaves, cum.
 OrderRecord: TypeAlias = tuple[int, int, int, int, int, int]
@@ -97,7 +97,7 @@ ORDER: Final = Struct("<QQIqqq")
 _ORDERS_PER_BLOCK: Final = 4096
 _ACCOUNTS_PER_BLOCK: Final = 8192
 #: For one instrument.
-_MOST_RULES: Final = 32
+_MOST_RULES: Final = len(Rule)
 #: For one account.
 _MOST_LIMITS: Final = 8
 

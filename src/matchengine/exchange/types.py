@@ -155,7 +155,7 @@ class Rule(IntEnum):
     HIGH_PRICE = 3
     MIN_QUANTITY = 4
     MAX_QUANTITY = 5
-    #: Price times quantity of a limit order.
+    #: Price times quantity of an order.  Below level 6, only of one with a limit price.
     MIN_AMOUNT = 6
     MAX_AMOUNT = 7
     #: How far beyond the best price a market order may trade.
