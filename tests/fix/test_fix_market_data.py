@@ -15,28 +15,28 @@ from matchengine.fix.messages import DICTIONARY
 from matchengine.fix.times import parse_time
 from matchengine.v1 import exchange_pb2 as pb
 
-BOTH = ("01", 2)
+BOTH = "01"
 
 
 def levels(*quantities):
     return [pb.Level(price=price, quantity=quantity, orders=1) for price, quantity in quantities]
 
 
-BIDS = levels(("99", "5"), ("98", "6"), ("97", "7"))
+BIDS = levels(("99", "5"), ("98", "6"))
 ASKS = levels(("101", "8"))
 
 
-def test_a_book_has_the_best_levels_of_the_sides_that_were_asked_for():
-    assert [entry[:2] for entry in book_of(BIDS, ASKS, *BOTH)] == [("0", "99"), ("0", "98"), ("1", "101")]
-    assert [entry[:2] for entry in book_of(BIDS, ASKS, "1", 2)] == [("1", "101")]
-    assert snapshot("x", "ACME", book_of([], ASKS, *BOTH)) == [
+def test_a_book_has_the_levels_of_the_sides_that_were_asked_for():
+    assert [entry[:2] for entry in book_of(BIDS, ASKS, BOTH)] == [("0", "99"), ("0", "98"), ("1", "101")]
+    assert [entry[:2] for entry in book_of(BIDS, ASKS, "1")] == [("1", "101")]
+    assert snapshot("x", "ACME", book_of([], ASKS, BOTH)) == [
         (262, "x"), (55, "ACME"), (268, 1), (269, "1"), (270, "101"), (271, "8"), (346, 1)
     ]  # fmt: skip
 
 
 def test_changes_lead_from_one_book_to_the_next():
-    before = book_of(BIDS, ASKS, *BOTH)
-    now = book_of(levels(("99.5", "1"), ("99", "4")), ASKS, *BOTH)
+    before = book_of(BIDS, ASKS, BOTH)
+    now = book_of(levels(("99.5", "1"), ("99", "4")), ASKS, BOTH)
     assert difference(before, now, "ACME") == [
         (268, 3),
         (279, 2), (269, "0"), (55, "ACME"), (270, "98"),
@@ -48,7 +48,7 @@ def test_changes_lead_from_one_book_to_the_next():
 
 def test_changes_of_a_book_by_order_keep_the_order_of_the_queue():
     def queue(ids):
-        return queues_of([pb.BookOrder(order_id=each, price="99", quantity="1") for each in ids], [], "0", 9)
+        return queues_of([pb.BookOrder(order_id=each, price="99", quantity="1") for each in ids], [], "0")
 
     for ids in (ids for count in range(5) for ids in permutations((1, 2, 3, 4), count)):
         known, changes = [1, 2, 3], difference(queue((1, 2, 3)), queue(ids), "ACME")

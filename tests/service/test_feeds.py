@@ -562,6 +562,7 @@ async def test_a_book_by_order_is_the_book_after_any_commands(market, seed):
             await follow_to_the_end(exchange, book, changes)
             assert orders_of(book) == queues_of(exchange.engine)
             assert all((order.price, order.quantity) == texts(order) for order in book.bids + book.asks)
+            assert book.best(2) == (book.bids[:2], book.asks[:2])
         assert book.readings == 1, "the second node went on where the first had been"
 
 

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import aclosing
 from heapq import nlargest, nsmallest
-from itertools import chain
+from itertools import chain, islice
 from typing import Any, Generic, Self, TypeAlias, TypeVar
 
 from matchengine.client.feeds import FeedNodes
@@ -176,6 +176,12 @@ class LiveQueues(_Live[pb.BookByOrderResponse, OrderQueue]):
     def asks(self) -> list[pb.BookOrder]:
         """The orders of the sellers, lowest price first."""
         return list(_in_turn(self._asks, sorted(self._asks)))
+
+    def best(self, orders: int) -> tuple[list[pb.BookOrder], list[pb.BookOrder]]:
+        """The first bids and asks, at most ``orders`` of each."""
+        bids = _in_turn(self._bids, nlargest(orders, self._bids))
+        asks = _in_turn(self._asks, nsmallest(orders, self._asks))
+        return list(islice(bids, orders)), list(islice(asks, orders))
 
     def checksum(self) -> int:
         """CRC-32 of the orders at the best levels, see ``docs/feeds.md``."""

@@ -184,11 +184,11 @@ class MarketData:
         if wish.is_by_order:
             async with aclosing(aiter(self._reader.follow_by_order(wish.symbol))) as all_queues:
                 async for queues in all_queues:
-                    yield market.queues_of(queues.bids, queues.asks, wish.types, wish.levels)
+                    yield market.queues_of(*queues.best(wish.levels), wish.types)
         else:
             async with aclosing(aiter(self._reader.follow(wish.symbol))) as books:
                 async for book in books:
-                    yield market.book_of(*book.best(wish.levels), wish.types, wish.levels)
+                    yield market.book_of(*book.best(wish.levels), wish.types)
 
     async def _tell_once(self, wish: _Wish) -> None:
         now: MarketEntries = {}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from decimal import Decimal, localcontext
-from itertools import islice
 from math import inf
 from typing import Final, NamedTuple, TypeAlias
 
@@ -53,25 +52,23 @@ class EntryName(NamedTuple):
 MarketEntries: TypeAlias = dict[EntryName, Body]
 
 
-def book_of(bids: Iterable[pb.Level], asks: Iterable[pb.Level], types: Collection[str], most: int) -> MarketEntries:
-    """The best levels of the sides that a client wants to know, best price first."""
+def book_of(bids: Iterable[pb.Level], asks: Iterable[pb.Level], types: Collection[str]) -> MarketEntries:
+    """The levels of the sides that a client wants to know, best price first."""
     return {
         EntryName(kind, level.price): [(271, level.quantity), (346, level.orders)]
         for kind, levels in ((BID, bids), (OFFER, asks))
         if kind in types
-        for level in islice(levels, most)
+        for level in levels
     }
 
 
-def queues_of(
-    bids: Iterable[pb.BookOrder], asks: Iterable[pb.BookOrder], types: Collection[str], most: int
-) -> MarketEntries:
+def queues_of(bids: Iterable[pb.BookOrder], asks: Iterable[pb.BookOrder], types: Collection[str]) -> MarketEntries:
     """The same with an entry for each order, in the order in which they trade."""
     return {
         EntryName(kind, order.price, order.order_id): [(271, order.quantity), (37, order.order_id)]
         for kind, orders in ((BID, bids), (OFFER, asks))
         if kind in types
-        for order in islice(orders, most)
+        for order in orders
     }
 
 
