@@ -261,6 +261,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
     account_status = _blocking(exchange.ExchangeReader.account_status)
     grants = _blocking(exchange.ExchangeReader.grants)
     gateway_sessions = _blocking(exchange.ExchangeReader.gateway_sessions)
+    order_pages = _iterating(exchange.ExchangeReader.order_pages)
     follow = _iterating(exchange.ExchangeReader.follow)
     follow_by_order = _iterating(exchange.ExchangeReader.follow_by_order)
     trades = _iterating(exchange.ExchangeReader.trades)

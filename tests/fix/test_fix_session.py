@@ -232,22 +232,25 @@ class Log:
         return True
 
 
-def test_an_average_price_is_not_told_if_the_first_trades_are_too_old(monkeypatch):
-    monkeypatch.setattr(trader_module, "_RECALLED", 3)
+@pytest.mark.parametrize(("recalled", "average"), [(4, "2"), (3, "0")])
+def test_an_average_price_is_told_unless_the_first_trades_are_too_old(monkeypatch, recalled, average):
+    monkeypatch.setattr(trader_module, "_RECALLED", recalled)
     trades = [pb.Report(sequence=n, order_id=1, last_px="2", last_qty="1", cum_qty=str(n - 1)) for n in range(2, 6)]
 
     async def open_orders():
         return [pb.OrderResponse(order_id=1, cum_qty="4")]
 
     async def executions(first, limit):
-        return SimpleNamespace(reports=[trade for trade in trades if trade.sequence >= first][:limit])
+        """A page may have fewer trades than its limit, although there are more."""
+        page = trades[first - 2 :][: min(limit, 2)]
+        return pb.ExecutionsResponse(reports=page, next=first + len(page), more=page[-1] is not trades[-1])
 
     reader = SimpleNamespace(account=1, open_orders=open_orders, executions=executions)
     session = FixSession("EXCHANGE", "CLIENT", DICTIONARY)
     trader = FixTrader(session, None, reader, None, Log(), pb.GatewaySession(epoch=1, reported=5), 5, lambda: None)
     asyncio.run(trader.recall())
     order = pb.OrderResponse(order_id=1, found=True, leaves_qty="1", cum_qty="4")
-    assert dict(trader._execution.status(order, None).body)[6] == "0"
+    assert dict(trader._execution.status(order, None).body)[6] == average
 
 
 def test_the_client_says_what_it_has_read():
@@ -321,6 +324,16 @@ def test_a_client_that_asks_for_too_much_is_disconnected():
     line.connection.receive(requests, line.now)
     assert line.is_over
     assert len(line.session.output) < 20 * 2**20
+
+
+def test_of_long_messages_fewer_are_kept():
+    """A client that asks for them again is disconnected if they are more than it may leave unread."""
+    line = Line()
+    for _ in range(1000):  # the messages 2 to 1001, of 8 KiB each
+        line.session.send("y", [(58, "x" * 8188)], line.now, is_kept=True)
+    line.session.output.clear()
+    assert line.say("2", 2, (7, 2), (16, 0))[:2] == ["4 2", "y 490"]
+    assert line.session.lacks_some
 
 
 def test_a_client_that_asks_for_what_is_not_kept_any_more_is_told_anew(monkeypatch):

@@ -95,7 +95,7 @@ def test_a_question_is_asked_anew_on_a_new_connection(trader):
     trader._tell([REPORT])
     for _ in range(2):
         trader.session.output.clear()
-        trader.logged_on()
+        trader.logged_on(None)
         trader.tick(START)
         trader.tick(START)
         assert [message.type for message in Decoder().feed(bytes(trader.session.output))] == ["1"]

@@ -11,7 +11,9 @@ from test_fix_clients import exchange_node, gateway, log_on  # noqa: F401 - fixt
 
 from matchengine.client.exchange import BUY, SELL
 from matchengine.fix import queries
+from matchengine.fix.link import FixLink
 from matchengine.fix.times import format_time
+from matchengine.service import market_data
 from matchengine.v1 import exchange_pb2 as pb
 
 ACME = (55, "ACME")
@@ -100,6 +102,39 @@ async def test_trades(asking, monkeypatch):
         assert await asker.hear(2, 58) == ["AQ the trades before report 2 of the account are left out", "AE"]
 
 
+async def test_trades_since_the_last_question_are_told(asking):
+    """A node keeps what it has found for a page, so its next page with the same beginning ends where that one did."""
+    async with asking() as asker:
+        asker.alice.send("AD", (568, "first"), (569, 0))
+        assert await asker.hear(2, 748) == ["AQ 1", "AE 1"]
+        await asker.exchange.new_order("ACME", SELL, "0.2", "1.00", cl_ord_id=2)
+        assert await asker.hear(1, 32) == ["8 0.2"]
+        asker.alice.send("AD", (568, "second"), (569, 0))
+        assert await asker.hear(1, 748) == ["AQ 2"]
+        assert await asker.hear(2, 32) == ["AE 0.3", "AE 0.2"]
+
+
+async def test_a_client_that_does_not_read_gets_no_long_answers(asking, monkeypatch):
+    async with asking() as asker:
+        monkeypatch.setattr(FixLink, "is_behind", True)
+        asker.alice.send("x", (320, "all"), (559, 4))
+        assert await asker.hear(1, 372) == ["j x"]
+
+
+async def test_no_more_open_orders_are_read_than_can_be_told(asking, monkeypatch):
+    monkeypatch.setattr(queries, "_MOST_ANSWERS", 1)
+    monkeypatch.setattr(market_data, "MAX_ORDERS", 1)
+    async with asking() as asker:
+        for name in "abc":
+            asker.alice.order(name, 1, "0.1", "0.50")
+        await asker.hear(3)
+        read, translate = [], market_data._order
+        monkeypatch.setattr(market_data, "_order", lambda *order: read.append(order) or translate(*order))
+        asker.alice.send("AF", (584, "all"), (585, 7))
+        assert await asker.hear(1) == ["j"]
+        assert len(read) == 2
+
+
 async def test_positions(asking):
     async with asking() as asker:
         now = format_time(time.time_ns())
@@ -137,6 +172,8 @@ async def test_the_book_by_order_and_the_figures_of_the_day(asking):
         assert await asker.hear(1, *tags) == ["W 0 1.00 0.7 2"]
         await asker.exchange.new_order("ACME", BUY, "0.5", "1.05", cl_ord_id=2)
         assert await asker.hear(1, *tags) == ["X 0 0 1.05 0.5 3"]
+        asker.alice.send("V", (262, "top"), (263, 0), (264, 1), (266, "N"), (267, 1), (269, 0), (146, 1), ACME)
+        assert await asker.hear(1, *tags) == ["W 0 1.05 0.5 3"]
         ask("book", 2, "0")
         ask("day", 1, "478B")
         assert await asker.hear(1, *tags) == ["X 0 4 1.00 0 7 1.00 0 8 1.00 0 B 0.3"]

@@ -164,7 +164,7 @@ class ExchangeReader:
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """The account's open orders, oldest first."""
-        return [order async for page in self._order_pages() for order in page.orders]
+        return [order async for page in self.order_pages() for order in page.orders]
 
     async def last_report(self) -> int:
         """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
@@ -172,7 +172,8 @@ class ExchangeReader:
         page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
         return page.sequence
 
-    async def _order_pages(self) -> AsyncGenerator[pb.OpenOrdersResponse]:
+    async def order_pages(self) -> AsyncGenerator[pb.OpenOrdersResponse]:
+        """As :meth:`open_orders`, in pages of at most 1,000; each page is read when it is needed."""
         request = pb.OpenOrdersRequest(account=self.account)
         while True:
             page: pb.OpenOrdersResponse = await self._reads.read(
@@ -290,7 +291,7 @@ class ExchangeReader:
         """
         after: int | None = None
         with_terms: dict[int, pb.OrderResponse] = {}
-        async for page in self._order_pages():
+        async for page in self.order_pages():
             # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
             after = page.sequence if after is None else after
             for order in page.orders:

@@ -175,7 +175,7 @@ class FixClient:
         """Use a new connection, on which the client hears of its orders."""
         assert self._trader is not None
         self._leave()
-        self._trader.logged_on()
+        self._trader.logged_on(link)
         following = self.start(self._trader.follow(link))
         renewing = self.start(self._trader.renew()) if self._cancels else None
         market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self._on_change)

@@ -55,6 +55,8 @@ _LOGOUT: Final = 2 * SECOND
 _RESEND: Final = 10 * SECOND
 #: Messages that are kept for a ResendRequest; older ones are replaced by a gap fill.
 MOST_KEPT: Final = 10_000
+#: Bytes of their bodies.  A client may ask for all of them at once, and is disconnected if they are too many to read.
+_MOST_KEPT_BYTES: Final = 4 * 2**20
 #: Messages that may wait for those before them; further ones are dropped, because they will be sent again.
 _MOST_EARLY: Final = 1_000
 #: Bytes that may wait to be taken; a side that causes more of them at a time than this asks for too much.
@@ -121,6 +123,7 @@ class FixSession:
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
         self._sent: deque[SentMessage] = deque()
+        self._kept_bytes = 0
         self._heartbeat = 0
         self._heard = self._spoke = 0
         #: ``_spoke`` as a text, which the messages of one moment share.
@@ -166,6 +169,7 @@ class FixSession:
             self.next_in = self.next_out = self._answered = self._known = 1
             self.read, self.last_kept = 1, 0
             self._sent.clear()
+            self._kept_bytes = 0
             self._early.clear()
             self.numbering += 1
         if number < self.next_in:
@@ -241,8 +245,11 @@ class FixSession:
         if is_kept:
             self._sent.append(SentMessage(number, kind, time, body))
             self.last_kept = number
-            if len(self._sent) > MOST_KEPT:
-                self.forgotten = self._sent.popleft().number
+            self._kept_bytes += len(body)
+            while len(self._sent) > MOST_KEPT or self._kept_bytes > _MOST_KEPT_BYTES:
+                oldest = self._sent.popleft()
+                self.forgotten = oldest.number
+                self._kept_bytes -= len(oldest.body)
         self._write(kind, number, time, body)
 
     def ask_whether_read(self, now: int) -> None:

@@ -1,12 +1,14 @@
 """Answers the questions of a client about instruments, and about the orders, trades and positions of its account.
 
 Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MOST_ANSWERS
-answers, because they are sent together and a client may leave only so much unread.
+answers, because they are sent together and a client may leave only so much unread.  For the same reason, a client that
+is behind gets a refusal.  To wait for it would hold up its orders.
 """
 
 from __future__ import annotations
 
 import time
+from contextlib import aclosing
 from typing import Final
 
 from matchengine.client.exchange import ExchangeReader
@@ -40,8 +42,10 @@ class Queries:
         self._reader = reader
         self._executor = executor
 
-    async def answer(self, request: Message) -> list[OutgoingMessage]:
+    async def answer(self, request: Message, *, is_behind: bool) -> list[OutgoingMessage]:
         """The answers to a checked message of a type in :data:`matchengine.fix.messages.QUERIES`."""
+        if is_behind:
+            return _refusal(request, "earlier messages are still unread; ask again")
         try:
             check_account(request, self._reader.account)
         except ValueError as error:
@@ -71,9 +75,13 @@ class Queries:
         return answers
 
     async def _orders(self, request: Message) -> list[OutgoingMessage]:
-        found = [order for order in await self._reader.open_orders() if _is_meant(request, order)]
-        if len(found) > _MOST_ANSWERS:
-            return _refusal(request, f"more than {_MOST_ANSWERS} orders are open; name a Symbol(55) and a Side(54)")
+        found: list[pb.OrderResponse] = []
+        async with aclosing(self._reader.order_pages()) as pages:
+            async for page in pages:
+                found += (order for order in page.orders if _is_meant(request, order))
+                if len(found) > _MOST_ANSWERS:
+                    text = f"more than {_MOST_ANSWERS} orders are open; name a Symbol(55) and a Side(54)"
+                    return _refusal(request, text)
         name = (584, request.get(584))
         if not found:
             body = [*reports.no_order(request, time.time_ns()), name, (911, 0), (912, "Y")]
@@ -85,13 +93,12 @@ class Queries:
 
     async def _trades(self, request: Message) -> list[OutgoingMessage]:
         """The trades among the latest reports of the account."""
-        first = max(1, await self._reader.last_report() - _MOST_ANSWERS + 1)
-        page = await self._reader.executions(first=first, limit=_MOST_ANSWERS)
-        found = [report for report in page.reports if _is_meant(request, report)]
+        first, trades = await trades_up_to(self._reader, await self._reader.last_report(), _MOST_ANSWERS)
+        found = [report for report in trades if _is_meant(request, report)]
         name = (568, request.get(568))
         # TradeRequestStatus: reports follow, or this is all.
         body: Body = [name, (569, request.get(569)), (748, len(found)), (749, _VALID), (750, 0 if found else 1)]
-        if (first := max(first, page.known_from)) > 1:
+        if first > 1:
             body.append((58, f"the trades before report {first} of the account are left out"))
         answers = [OutgoingMessage(_TRADES_ACK, body)]
         for report in found:
@@ -112,6 +119,20 @@ class Queries:
             body: Body = [(721, self._executor.new_id()), (715, today), *shared, *_position(position)]
             answers.append(OutgoingMessage(_POSITION_REPORT, body))
         return answers
+
+
+async def trades_up_to(reader: ExchangeReader, last: int, count: int) -> tuple[int, list[pb.Report]]:
+    """The trades among the ``count`` reports up to ``last``, and the first of these reports that the nodes know."""
+    first = position = max(1, last - count + 1)
+    trades: list[pb.Report] = []
+    # A page may end early: a node answers from what it has found for the last one.
+    while position <= last:
+        page = await reader.executions(first=position, limit=count)
+        trades += (report for report in page.reports if report.sequence <= last)
+        first, position = max(first, page.known_from), page.next
+        if not page.more:
+            break
+    return first, trades
 
 
 def _is_meant(request: Message, order: pb.OrderResponse | pb.Report) -> bool:

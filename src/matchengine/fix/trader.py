@@ -26,7 +26,7 @@ from matchengine.fix.codec import Message
 from matchengine.fix.execution import MessageExecutor, OutgoingMessage, is_plain, together
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import QUERIES
-from matchengine.fix.queries import Queries
+from matchengine.fix.queries import Queries, trades_up_to
 from matchengine.fix.reports import OrderReports
 from matchengine.fix.session_log import SessionLog, SessionLostError
 from matchengine.v1 import exchange_pb2 as pb
@@ -89,6 +89,7 @@ class FixTrader:
         self._queries = Queries(reader, self._execution)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
+        self._link: ClientConnection | None = None
         #: The position of the last report in the account's feed.
         self._last_report = claimed.reported
         self._told = told
@@ -131,9 +132,9 @@ class FixTrader:
         self._must_store.set()
         return False
 
-    def logged_on(self) -> None:
+    def logged_on(self, link: ClientConnection) -> None:
         """The client has a new connection, on which it will not answer what it was asked before."""
-        self._asked = None
+        self._link, self._asked = link, None
 
     def tick(self, now: int) -> None:
         """Ask what the client has read, and store what is new; call this about once a second."""
@@ -257,10 +258,9 @@ class FixTrader:
         # That is needed only for orders that are still open, or have ended since.
         has_unread = self._last_report < self._told
         if has_unread or any(order.cum_qty.strip("0.") for order in await self._reader.open_orders()):
-            known = await self._reader.executions(first=max(1, self._last_report - _RECALLED + 1), limit=_RECALLED)
-            for report in known.reports:
-                if report.sequence <= self._last_report:
-                    self._reports.count(report)
+            _, trades = await trades_up_to(self._reader, self._last_report, _RECALLED)
+            for report in trades:
+                self._reports.count(report)
 
     async def _begin_again(self) -> None:
         """Tell how the open orders are now, because no node remembers what has happened to them."""
@@ -299,7 +299,8 @@ class FixTrader:
             if is_plain(some[0]):
                 answers = await self._execution.execute(some)
             elif some[0].type in QUERIES:
-                answers = await self._queries.answer(some[0])
+                is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
+                answers = await self._queries.answer(some[0], is_behind=not is_reading)
             else:
                 answers = await self._execution.look_and_execute(some[0])
             was_busy = self.is_busy
