@@ -12,7 +12,7 @@ import pytest
 from matchengine import data
 from matchengine.data.tables import joined, level_table, report_table, trade_table
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.web.candles import INTERVALS, Candles, trade_candle
+from matchengine.web.candles import INTERVALS, Candles, candle_of
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
 #: A Saturday in the last week of a month.
@@ -72,8 +72,7 @@ def test_a_book_has_the_bids_before_the_asks():
 def test_candles_are_those_of_the_gateway(interval):
     trades, gateway = some_trades(3, 1_000, 2e9 if interval == "1s" else 3e12), Candles()
     for trade in trades:
-        candle = trade_candle(trade.trade_id, trade.price, trade.quantity, buyer_took=False)
-        gateway.add(trade.exchange_time // 1_000_000, candle)
+        gateway.add(trade.exchange_time // 1_000_000, candle_of([trade]))
     last_ms = trades[-1].exchange_time // 1_000_000
     wanted = [candle for candle in gateway.range(interval, 0, last_ms, 10**6) if candle.trades]
     found = data.candles(trade_table(trades), interval)
