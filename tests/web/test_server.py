@@ -17,12 +17,14 @@ from matchengine.web.server import listen, serving
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="only Linux has it")
-def test_the_system_ends_connections_that_take_nothing():
+def test_the_system_ends_connections_that_take_nothing(monkeypatch):
+    unsent = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
+    monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)  # as in the Python of conda-forge
     with listen(free_addresses(1)[0]) as listening, socket.create_connection(listening.getsockname()):
         accepted, _ = listening.accept()
         with accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 30_000
-            assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT) == 512 * 1024
+            assert accepted.getsockopt(socket.IPPROTO_TCP, unsent) == 512 * 1024
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])

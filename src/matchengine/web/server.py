@@ -32,6 +32,8 @@ _PATIENCE_S: Final = 5
 _MOST_UNREAD_MS: Final = 30_000
 #: The system takes no more for a client whose own buffer is full.  By itself it takes 4 MiB for one that hangs.
 _MOST_UNSENT_BYTES: Final = 512 * 1024
+#: The number of this option in Linux.  A Python that was built for old systems, such as conda-forge's, lacks the name.
+_TCP_NOTSENT_LOWAT: Final = 25
 
 
 class _Server(uvicorn.Server):
@@ -53,7 +55,7 @@ def listen(address: str) -> socket.socket:
         raise RefusedError(bind_failure("--listen", address)) from error
     if hasattr(socket, "TCP_USER_TIMEOUT"):  # of Linux; accepted connections inherit both
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _MOST_UNREAD_MS)
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _MOST_UNSENT_BYTES)
+        listening.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, _MOST_UNSENT_BYTES)
     return listening
 
 
