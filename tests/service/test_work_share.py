@@ -92,6 +92,17 @@ def test_followers_of_an_idle_node_get_half_of_the_time(clock):
     assert sum(waits) == pytest.approx(100 * 0.01, rel=0.1)
 
 
+def test_followers_do_not_pay_later_for_what_an_idle_node_has_sent_them(clock):
+    clock.load = 0.0
+    share = WorkShare()
+    for _ in range(200):
+        waited(clock, share, 0.01)
+        clock.now += 0.1
+    clock.load = 1.0
+    clock.work(0.1)
+    assert waited(clock, share, 0.01) < 0.01 / SHARE
+
+
 def test_a_node_that_waits_for_a_processor_is_busy(clock):
     clock.load, clock.waits = 0.1, 0.3
     share = WorkShare()

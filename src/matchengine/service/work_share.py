@@ -71,6 +71,8 @@ class WorkShare:
             async with self._turns:
                 while self._owed_s() > 0 and self._has_much_to_do():  # noqa: ASYNC110 - no event tells it
                     await asyncio.sleep(min(max(self._owed_s() / (self._share + LEAST_SHARE), _PAUSE_S), _PERIOD_S))
+                # An idle node forgives the rest.  Otherwise the work of quiet hours would stop all feeds in a busy one.
+                self._spent_s = min(self._spent_s, self._earned_s())
 
     @property
     def is_used_up(self) -> bool:
