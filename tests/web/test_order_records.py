@@ -91,6 +91,11 @@ def test_an_order_that_was_read_gets_what_only_its_reports_tell():
     assert found_order(read, None).amount is None
 
 
+def test_an_order_that_follows_the_book_without_a_limit_is_not_a_market_order():
+    read = pb.OrderResponse(found=True, order_id=1, leaves_qty="2", ord_status="0", peg=pb.PEG_MIDPOINT)
+    assert queried(found_order(read, None))["type"] == "LIMIT"
+
+
 def test_an_order_that_is_only_made_smaller_stays_open():
     smaller = report("5", leaves="2", reason="SELF_TRADE_PREVENTED")
     order = journal_of(report("0"), smaller).orders[1]

@@ -164,6 +164,8 @@ def found_order(found: pb.OrderResponse, known: Order | None) -> Order:
         executed=found.cum_qty,
         amount=None if cum else ZERO,
         status=_status(found),
+        # An order that follows the book may have no price.
+        kind="LIMIT" if found.peg else "",
     )
     if known is not None:
         order.created_ms, order.updated_ms = known.created_ms, known.updated_ms
