@@ -34,7 +34,7 @@ class Feeds(ABC):
 
     They are read when :meth:`catch_up` is called.  That is a generator, which pauses often enough for other work; no
     two may run at a time.  All feeds together keep about ``most_bytes``, and each at most as many batches as the
-    history may.
+    history may.  A feed gives room back only when it has news, so one that has become quiet may double the total.
     """
 
     def __init__(self, engine: MatchingEngine, history: History, most_bytes: int = HISTORY_BYTES) -> None:
