@@ -177,6 +177,8 @@ def found_order(found: pb.OrderResponse, known: Order | None) -> Order:
         iceberg_quantity=found.display_quantity,
         trail=found.trail,
         self_trade=_SELF_TRADES[found.self_trade],
+        # An order that follows the book may have no price.
+        kind="LIMIT" if found.peg else "",
     )
     if known is not None:
         order.created_ms, order.updated_ms = known.created_ms, known.updated_ms
