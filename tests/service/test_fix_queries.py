@@ -128,8 +128,8 @@ async def test_no_more_open_orders_are_read_than_can_be_told(asking, monkeypatch
         for name in "abc":
             asker.alice.order(name, 1, "0.1", "0.50")
         await asker.hear(3)
-        read, translate = [], market_data._order
-        monkeypatch.setattr(market_data, "_order", lambda *order: read.append(order) or translate(*order))
+        read, translate = [], market_data.wire_order
+        monkeypatch.setattr(market_data, "wire_order", lambda *order: read.append(order) or translate(*order))
         asker.alice.send("AF", (584, "all"), (585, 7))
         assert await asker.hear(1) == ["j"]
         assert len(read) == 2
