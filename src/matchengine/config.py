@@ -17,8 +17,10 @@ from matchengine.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replica.snapshot_policy import SnapshotPolicy
 
 ENGINE_TIMING: Final = {EngineName.MATCHENGINE: FAST, EngineName.HASHICORP: HASHICORP}
+#: Busy clients keep at least the rest of the time, in percent.
+_MOST_QUIET_SHARE: Final = 90
 #: Settings that may be 0 or more.
-_COUNTS: Final = (
+COUNTS: Final = (
     "client_orders",
     "client_calls",
     "client_open_calls",
@@ -27,6 +29,7 @@ _COUNTS: Final = (
     "client_subscriptions",
     "subscriptions",
     "request_memory",
+    "memory",
     "trailing_entries",
 )
 
@@ -55,7 +58,10 @@ class NodeConfig(msgspec.Struct, frozen=True):
     and ``client_open_calls`` how many of these may be under way, streams included.  ``client_memory`` is how many MiB
     the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
     ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
-    client may follow, ``subscriptions`` all of them.  0 means any number.
+    client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the process may have before the node
+    ends the connections that hold the most.  0 means any number.
+
+    ``quiet_share`` is the percentage of the time for which a busy client may have to give way to quiet ones.
 
     ``timing`` is by default the engine's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are taken.
     ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
@@ -97,6 +103,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
     client_subscriptions: int = 5000
     subscriptions: int = 10_000
     request_memory: int = 256
+    memory: int = 4096
+    quiet_share: int = 50
 
     def __post_init__(self) -> None:
         if self.engine not in tuple(EngineName):
@@ -126,7 +134,9 @@ class NodeConfig(msgspec.Struct, frozen=True):
             raise ValueError(f"session_idle_s: {self.session_idle_s} is not a number of seconds above 0")
         if self.connections < 1:
             raise ValueError(f"connections: {self.connections} is below 1")
-        for field in _COUNTS:
+        if not 0 <= self.quiet_share <= _MOST_QUIET_SHARE:
+            raise ValueError(f"quiet_share: {self.quiet_share} is not from 0 to {_MOST_QUIET_SHARE}")
+        for field in COUNTS:
             if getattr(self, field) < 0:
                 raise ValueError(f"{field}: {getattr(self, field)} is below 0")
 

@@ -13,6 +13,7 @@ import grpc
 from matchengine.answers import MAX_MESSAGE_BYTES
 from matchengine.security.folder import Credentials, TlsFolder
 from matchengine.security.guard import Guard
+from matchengine.security.handshakes import HANDSHAKE_S
 from matchengine.security.identity import ANY_NODE, host_of
 
 #: What a stock gRPC server accepts, and so do those of nodes.  Commands, and what the core sends, are far smaller.  A
@@ -20,6 +21,8 @@ from matchengine.security.identity import ANY_NODE, host_of
 _MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
 #: Answers of peers.
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
+#: Calls of one connection beyond its limit that gRPC hands to the node.
+_REFUSED_CALLS: Final = 128
 #: gRPC's name for the time that one attempt to connect may take: a busy or distant node needs more than a pause.
 _CONNECT_MS: Final = "grpc.min_reconnect_backoff_ms"
 _MIN_PEER_CONNECT_S: Final = 0.5
@@ -69,6 +72,10 @@ _SERVER_OPTIONS: Final = (
     _LARGE_FRAMES,
     ("grpc.max_receive_message_length", _MAX_REQUEST_BYTES),
     ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
+    # No compression.  A few KiB can expand to a whole message, and gRPC reads no connection during these milliseconds.
+    ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
+    # By itself gRPC keeps a connection that sends nothing for two minutes.
+    ("grpc.server_handshake_timeout_ms", int(1000 * HANDSHAKE_S)),
     # A second process must not get a part of the connections.
     ("grpc.so_reuseport", 0),
 )
@@ -98,9 +105,13 @@ def _channel(address: str, options: _Options, tls: TlsFolder | None, host: str) 
     return grpc.aio.secure_channel(address, credentials, (*options, ("grpc.ssl_target_name_override", host)))
 
 
-def make_server() -> grpc.aio.Server:
-    """The server of a node, still without a port."""
-    return grpc.aio.server(options=_SERVER_OPTIONS)
+def make_server(open_calls: int = 0) -> grpc.aio.Server:
+    """The server of a node, still without a port; for ``open_calls`` on each connection, 0: any number.
+
+    gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
+    """
+    streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
+    return grpc.aio.server(options=(*_SERVER_OPTIONS, *streams))
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:

@@ -41,12 +41,16 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 
 class Target(msgspec.Struct):
-    """A node with the instrument ACME; ``tls`` is the attacker's certificate, ``orders`` the size of a large book."""
+    """A node with the instrument ACME; ``tls`` is the attacker's certificate, ``orders`` the size of a large book.
+
+    Attacks that need no channel of gRPC connect from the address ``source``.
+    """
 
     address: str
     process_id: int
     tls: str = ""
     orders: int = 1_000_000
+    source: str = "127.0.0.1"
 
 
 #: One attempt after the other; each yields when it has begun another one.
@@ -81,7 +85,10 @@ async def connection(
     context = client_context(TlsFolder(target.tls)) if is_secure else None
     if context:
         context.set_alpn_protocols(["h2"])
-    reader, writer = await asyncio.open_connection(host, int(port), ssl=context, server_hostname=context and ANY_NODE)
+    async with asyncio.timeout(1):  # the node may take no connections for a while
+        reader, writer = await asyncio.open_connection(
+            host, int(port), ssl=context, server_hostname=context and ANY_NODE, local_addr=(target.source, 0)
+        )
     try:
         yield reader, writer
     finally:
@@ -120,7 +127,7 @@ async def idle_connections(target: Target) -> AsyncIterator[None]:
         while True:
             with suppress(OSError, TimeoutError):
                 async with asyncio.timeout(1):
-                    open_ones.append(await asyncio.open_connection(host, int(port)))
+                    open_ones.append(await asyncio.open_connection(host, int(port), local_addr=(target.source, 0)))
             if len(open_ones) == 5000:
                 open_ones.pop(0)[1].close()
             yield

@@ -9,7 +9,7 @@ import asyncio
 import re
 import resource
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import grpc
@@ -18,6 +18,7 @@ from attacks import ATTACKS, Target
 from trading import attacker, observe
 
 from matchengine.client.exchange import BUY, ExchangeClient
+from matchengine.grpc_endpoints import service_channel
 
 pytestmark = pytest.mark.integration
 
@@ -36,7 +37,8 @@ def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     async def scenario():
         async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
             await client.add_instrument("ACME", "0.01", "1")
-            target = Target(node.address, node.process.pid, orders=2000)
+            # The node takes no new connections from the source of floods, and the other attacks need theirs.
+            target = Target(node.address, node.process.pid, orders=2000, source="127.0.0.2")
             async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
                 return await observe(client, target, attack())
 
@@ -57,8 +59,9 @@ def test_idle_connections_take_no_file_from_the_node(start_node, matchengine_pro
             with ExitStack() as stack:
                 for number in range(1, 3 * FILES):
                     connection = stack.enter_context(socket.socket())
-                    connection.settimeout(5)
-                    connection.connect((host, int(port)))
+                    connection.bind(("127.0.0.2", 0))
+                    connection.setblocking(False)  # the node takes no more of them after a while
+                    connection.connect_ex((host, int(port)))
                     if number % 16 == 0:
                         (report,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
                         assert report.exec_type == "0"
@@ -84,6 +87,33 @@ def test_large_messages_are_refused_before_they_are_read(start_node):
 
     asyncio.run(flood())
     assert memory(node) - before < 200 * MEBIBYTE
+
+
+def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(start_node):
+    """gRPC would keep 4 MiB for each of the streams."""
+    node = start_node("nodeA", "--bootstrap", "--memory", "120").leads()
+
+    async def fill(channel):
+        call = channel.stream_stream("/grpc.health.v1.Health/Watch")()
+        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+            await call.write(b"")  # the only request that this method reads
+            for _ in range(3):
+                await call.write(bytes(MEBIBYTE))
+        return call
+
+    async def flood():
+        for _ in range(2):
+            async with service_channel(node.address) as channel:
+                _open = [await fill(channel) for _ in range(150)]
+
+    async def scenario():
+        async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+            return await observe(client, Target(node.address, node.process.pid), flood())
+
+    # It looks every 20 ms, and the loopback interface brings up to 2 GiB a second.
+    assert asyncio.run(scenario()).memory_mib < 120 + 100
+    assert "ended 1 connections that hold the most memory" in node.log.read_text()
 
 
 def memory(node):

@@ -4,13 +4,16 @@ import asyncio
 import errno
 import resource
 import socket
-from contextlib import ExitStack, suppress
+import struct
+from contextlib import ExitStack, closing, suppress
+from types import SimpleNamespace
 
 import pytest
 
 from matchengine.runtime import accepted_connections, connection_limit
-from matchengine.runtime.accepted_connections import OpenConnection
-from matchengine.runtime.connection_limit import ConnectionLimit, most_connections, surplus
+from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
+from matchengine.runtime.connection_limit import ConnectionLimit, hosts_to_hold, most_connections, surplus
+from matchengine.runtime.held_hosts import HeldHosts
 
 
 def connections(*received):
@@ -24,6 +27,42 @@ def test_nothing_ends_up_to_the_limit():
 def test_those_that_have_sent_the_least_end_until_there_is_room():
     ended = surplus(connections(500, 0, 900, 40, 0, 700, 800, 600, 300), 8)
     assert [connection.handle for connection in ended] == [1, 4]
+
+
+def test_a_host_is_held_for_many_connections_that_have_sent_nothing():
+    others = [OpenConnection(handle, ("10.0.0.2", handle), 0) for handle in range(256)]
+    assert hosts_to_hold(connections(*[100] * 3000, *[0] * 256) + others, 4096) == {}
+    assert hosts_to_hold(connections(*[0] * 257) + others, 4096) == {"10.0.0.1": "257 of them have sent nothing"}
+
+
+def test_a_host_is_held_if_it_has_most_of_too_many_connections():
+    others = [OpenConnection(handle, (f"10.0.1.{handle}", 1), 1) for handle in range(65)]
+    assert hosts_to_hold(connections(*[1] * 128), 128) == {}
+    assert hosts_to_hold(connections(*[1] * 64) + others, 128) == {}
+    assert list(hosts_to_hold(connections(*[1] * 65) + others, 128)) == ["10.0.0.1"]
+
+
+def test_a_node_at_work_looks_as_soon_as_its_descriptors_grow(monkeypatch):
+    monkeypatch.setattr(connection_limit, "_LOOK_S", 3600)
+    monkeypatch.setattr(connection_limit, "_GLANCE_S", 0)
+
+    async def scenario(stack):
+        server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        accepted, held = stack.enter_context(AcceptedConnections(server.getsockname()[1])), asyncio.Queue()
+        limit = ConnectionLimit(accepted, SimpleNamespace(hold=lambda host, *_: held.put_nowait(host)), 512)
+        limit._is_at_work = True
+        task = asyncio.create_task(limit.keep())
+        await asyncio.sleep(0)
+        for _ in range(33):
+            stack.enter_context(socket.create_connection(server.getsockname()))
+            stack.enter_context(server.accept()[0])
+        assert await asyncio.wait_for(held.get(), 60) == "127.0.0.1"
+        # For a socket that listens, this field is how many connections may wait.
+        assert struct.unpack_from("28xI", server.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 32)) == (512,)
+        task.cancel()
+
+    with ExitStack() as stack:
+        asyncio.run(scenario(stack))
 
 
 @pytest.mark.parametrize(("files", "most"), [(1024, 512), (20_000, 4096), (resource.RLIM_INFINITY, 4096)])
@@ -46,15 +85,20 @@ def test_idle_connections_end_and_those_of_traders_stay(monkeypatch, caplog):
         for client, _ in traders:
             client.send(b"an order")
         idle, elsewhere = [connect(server) for _ in range(9)], connect(other)
-        asyncio.run(keep_until_end(ConnectionLimit(server.getsockname()[1], 8), idle[0][0]))
+        asyncio.run(keep_until_end(server.getsockname()[1], idle[0][0]))
         assert [has_ended(client) for client, _ in traders] == [False] * 3
         assert sum(has_ended(client) for client, _ in idle) == 5
         assert not has_ended(elsewhere[0])
     assert caplog.messages == ["ended 5 idle connections, 5 of them from 127.0.0.1: the limit is 8"]
 
 
-async def keep_until_end(limit, client):
-    task = asyncio.create_task(limit.keep())
+async def keep(port, wanted):
+    with AcceptedConnections(port) as accepted, closing(HeldHosts(accepted)) as held:
+        await ConnectionLimit(accepted, held, wanted).keep()
+
+
+async def keep_until_end(port, client):
+    task = asyncio.create_task(keep(port, 8))
     async with asyncio.timeout(60):
         assert await asyncio.get_running_loop().sock_recv(client, 1) == b""
     task.cancel()
@@ -80,7 +124,7 @@ def test_an_error_of_the_system_does_not_end_the_watch(monkeypatch):
     monkeypatch.setattr(accepted_connections.os, "listdir", fail)
 
     async def watch():
-        task = asyncio.create_task(ConnectionLimit(1, 8).keep())
+        task = asyncio.create_task(keep(1, 8))
         while len(looks) < 3 and not task.done():  # noqa: ASYNC110 - it looks as often as this test
             await asyncio.sleep(0)
         task.cancel()

@@ -4,6 +4,7 @@ import asyncio
 import socket
 from contextlib import ExitStack
 from itertools import chain, repeat
+from types import SimpleNamespace
 
 import pytest
 
@@ -70,16 +71,17 @@ def test_only_a_connection_that_is_read_for_too_long_ends(worked_s, alarms, ends
     times = chain((0.0,), repeat(worked_s))
     monkeypatch.setattr(flood_watch, "_worked_s", lambda: next(times))
     monkeypatch.setattr(flood_watch, "_STEP_S", 0)
+    held = []
 
     async def scenario(flood):
         port = flood.server.getsockname()[1]
         going_on = asyncio.create_task(flood.go_on())
         answer = going_on if ends else asyncio.create_task(answer_late())
-        watch = FloodWatch(port)
-        watch._alarms = dict(alarms)
         with AcceptedConnections(port) as accepted:
+            watch = FloodWatch(accepted, SimpleNamespace(hold=lambda host, *_: held.append(host)))
+            watch._alarms = dict(alarms)
             async with asyncio.timeout(60):
-                await watch._wait(answer, accepted)
+                await watch._wait(answer)
         assert going_on.done() is ends
         going_on.cancel()
 
@@ -90,13 +92,14 @@ def test_only_a_connection_that_is_read_for_too_long_ends(worked_s, alarms, ends
             flood.quiet.recv(1)
     told = ["ended a connection of 127.0.0.1, which kept the node from reading any other"]
     assert caplog.messages == (told if ends and not alarms else [])
+    assert set(held) == (set(alarms) if ends else set()), "a host is held at its second flood"
 
 
 def test_grpcs_thread_answers_and_its_processor_time_is_known(monkeypatch):
     """The watch relies on both, and a new version of gRPC may change them."""
     asked = []
 
-    async def wait(_self, answer, _accepted):
+    async def wait(_self, answer):
         await asyncio.wait_for(answer, 60)
         asked.append(flood_watch._worked_s())
 
@@ -104,7 +107,7 @@ def test_grpcs_thread_answers_and_its_processor_time_is_known(monkeypatch):
     monkeypatch.setattr(flood_watch, "_LOOK_S", 0)
 
     async def scenario():
-        watch = asyncio.create_task(FloodWatch(1).keep())
+        watch = asyncio.create_task(FloodWatch(None, None).keep())
         while len(asked) < 3 and not watch.done():  # noqa: ASYNC110 - it asks as often as this test looks
             await asyncio.sleep(0)
         watch.cancel()

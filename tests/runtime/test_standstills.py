@@ -160,3 +160,18 @@ def test_a_client_has_one_turn_at_a_time():
         return alone, most
 
     assert asyncio.run(scenario()) == (1, 5)
+
+
+@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / standstills.COPY_SHARE), (0.5, 0.5 / SHARE + 2)])
+def test_a_copy_of_the_state_counts_more_but_not_without_a_bound(time, monkeypatch, copy_s, wait_s):
+    monkeypatch.setattr(standstills.time, "thread_time", iter((0.0, copy_s)).__next__)
+
+    async def scenario():
+        stops = Standstills()
+        CLIENT.set("tom")
+        async with stops.turn() as turn:
+            turn.timed(lambda: None, is_copy=True)()
+        await work(stops, "tom", 0)
+
+    asyncio.run(scenario())
+    assert time.slept == pytest.approx([0.0, wait_s - AT_ONCE_S / SHARE])

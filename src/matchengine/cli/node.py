@@ -16,7 +16,7 @@ from matchengine.cli.options import Whole, whole
 from matchengine.cli.reload import reload_settings
 from matchengine.cli.serving import run_process
 from matchengine.cli.settings import Variables, as_toml, settings_file
-from matchengine.config import ENGINE_TIMING, NodeConfig, is_loopback
+from matchengine.config import COUNTS, ENGINE_TIMING, NodeConfig, is_loopback
 from matchengine.engine import EngineName
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.feeds.history import HISTORY_BATCHES
@@ -57,6 +57,8 @@ def node(
     client_subscriptions: Whole = 5000,
     subscriptions: Whole = 10_000,
     request_memory: Whole = 256,
+    memory: Whole = 4096,
+    quiet_share: Whole = 50,
     trailing_entries: Whole = 10_240,
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log: LogForm = "text",
@@ -123,6 +125,10 @@ def node(
         The same for all clients together; 0 for no limit.
     request_memory
         MiB that the requests of all clients may take while they have no answer; 0 for no limit.
+    memory
+        MiB of the whole process, above which it ends the connections that hold the most; 0 for no limit.
+    quiet_share
+        Percent of the time for which a busy client may have to give way to quiet ones; 0 for never.
     trailing_entries
         Entries that stay in the log after a snapshot, so that a node that was away needs no snapshot.
     until_eof
@@ -153,15 +159,8 @@ def node(
         tls=tls,
         insecure=insecure,
         connections=connections,
-        client_orders=client_orders,
-        client_calls=client_calls,
-        client_open_calls=client_open_calls,
-        client_memory=client_memory,
-        client_sessions=client_sessions,
-        client_subscriptions=client_subscriptions,
-        subscriptions=subscriptions,
-        request_memory=request_memory,
-        trailing_entries=trailing_entries,
+        quiet_share=quiet_share,
+        **{name: settings[name] for name in COUNTS},
     )
     if print_config:
         print(as_toml(settings))

@@ -13,12 +13,13 @@ import resource
 import socket
 import struct
 import termios
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple, Self
+from urllib.parse import quote
 
 #: Descriptors that are looked at before others have their turn: a look takes about ten microseconds.
-_AT_ONCE: Final = 100
+_AT_ONCE: Final = 20
 _HANDLES: Final = "/proc/self/fd"
 #: Where ``struct tcp_info`` has the number of received bytes (``tcpi_bytes_received``, since Linux 4.1).
 _RECEIVED: Final = struct.Struct("<Q")
@@ -38,9 +39,15 @@ class OpenConnection(NamedTuple):
     received: int
     unread: int = 0
 
+    @property
+    def name(self) -> str:
+        """What gRPC calls the other end."""
+        host, port = self.peer[0].removeprefix("::ffff:"), self.peer[1]
+        return f"ipv6:%5B{quote(host, safe=':')}%5D:{port}" if ":" in host else f"ipv4:{host}:{port}"
+
 
 class AcceptedConnections:
-    """Those that were accepted at ``port``; to be used with ``with``."""
+    """Those that were accepted at ``port``, which is bound already; to be used with ``with``."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -48,6 +55,7 @@ class AcceptedConnections:
 
     def __enter__(self) -> Self:
         self._copy.open()
+        self._listeners = [handle for handle in self.handles() if self._change_listener(handle, lambda _: None)]
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -63,6 +71,28 @@ class AcceptedConnections:
                 return ()
         # All are taken, so there is none for reading the directory.
         return range(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
+
+    @staticmethod
+    def next_handle() -> int:
+        """The file descriptor that the next connection gets, the lowest free one; the limit if none is free."""
+        try:
+            handle = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError:
+            return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+        os.close(handle)
+        return handle
+
+    def change_listeners(self, change: Callable[[socket.socket], object]) -> bool:
+        """Call ``change`` for each socket that listens at the port; returns whether the system allowed it for any."""
+        return sum(self._change_listener(handle, change) for handle in self._listeners) > 0
+
+    def _change_listener(self, handle: int, change: Callable[[socket.socket], object]) -> bool:
+        with self._copy.of(handle) as found:
+            is_ours = found is not None and found.getsockname()[1] == self._port
+            if found is not None and is_ours and found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+                change(found)
+                return True
+        return False
 
     async def among(self, handles: Collection[int]) -> list[OpenConnection]:
         """The connections among file descriptors."""

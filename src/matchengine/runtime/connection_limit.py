@@ -3,6 +3,9 @@
 gRPC accepts every connection, also from a client that has no certificate or never sends a request, and each takes a
 file descriptor and memory.  The system knows how many bytes a connection has received.  Those that have received the
 least end first, so a flood of idle connections ends itself, and clients that trade notice nothing.
+
+Accepting and ending them takes gRPC's time as well.  So a host gets no new connections while it has many that have sent
+nothing, and for a moment after it has had most of too many.
 """
 
 from __future__ import annotations
@@ -10,16 +13,26 @@ from __future__ import annotations
 import asyncio
 import logging
 import resource
+import time
 from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
+from operator import methodcaller
 from typing import Final
 
 from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
+from matchengine.runtime.held_hosts import HeldHosts
 
 logger = logging.getLogger(__name__)
 
 _LOOK_S: Final = 1.0
+#: A node that uses more than this part of a processor has clients who would notice a flood.  It glances at its
+#: descriptors so often, in seconds, and looks at once if they have grown.
+_AT_WORK: Final = 0.03
+_GLANCE_S: Final = 0.025
+_LEAST_BACKLOG: Final = 128
+#: A host is held until after the next look.
+_HOLD_S: Final = 1.5
 
 
 def allow_files() -> None:
@@ -43,22 +56,62 @@ def surplus(connections: Collection[OpenConnection], limit: int) -> list[OpenCon
     return least_first[: len(connections) - limit * 7 // 8]
 
 
-class ConnectionLimit:
-    """Keeps the connections that were accepted at ``port`` at :func:`most_connections` of ``wanted``."""
+def most_silent(limit: int) -> int:
+    """How many connections that have sent nothing one host may have.  Those of gRPC's clients send at once."""
+    return max(limit // 16, 32)
 
-    def __init__(self, port: int, wanted: int) -> None:
-        self._port = port
+
+def hosts_to_hold(connections: Collection[OpenConnection], limit: int) -> dict[str, str]:
+    """The hosts that get no more connections for now, each with the reason."""
+    silent = Counter(each.peer[0] for each in connections if not each.received)
+    found = {host: f"{count} of them have sent nothing" for host, count in silent.items() if count > most_silent(limit)}
+    if len(connections) > limit:
+        ((host, count),) = Counter(each.peer[0] for each in connections).most_common(1)
+        if count > max(limit // 2, most_silent(limit)):
+            found.setdefault(host, f"it has {count}, and the limit for all hosts is {limit}")
+    return found
+
+
+class ConnectionLimit:
+    """Keeps ``accepted`` at :func:`most_connections` of ``wanted``, and has the hosts ``held`` that flood it."""
+
+    def __init__(self, accepted: AcceptedConnections, held: HeldHosts, wanted: int) -> None:
+        self._accepted = accepted
+        self._held = held
         self._wanted = wanted
+        self._is_at_work = False
 
     async def keep(self) -> None:
-        """Look every second, until this is cancelled."""
-        with AcceptedConnections(self._port) as accepted:
-            while True:
-                handles = accepted.handles()
-                limit = most_connections(self._wanted)
-                if len(handles) > limit:
-                    _end(accepted, surplus(await accepted.among(handles), limit), limit)
-                await asyncio.sleep(_LOOK_S)
+        """Look every second, and when connections come quickly, until this is cancelled."""
+        is_flooded = False
+        while True:
+            limit = most_connections(self._wanted)
+            # Those that wait for a descriptor are ahead of every newcomer.
+            self._accepted.change_listeners(methodcaller("listen", max(limit, _LEAST_BACKLOG)))
+            handles = self._accepted.handles()
+            if is_flooded or len(handles) > limit:
+                is_flooded = await self._look(handles, limit)
+            is_flooded |= await self._wait_for_growth(most_silent(limit) // 2)
+
+    async def _look(self, handles: Collection[int], limit: int) -> bool:
+        """End and hold what is too much; returns whether a host is held."""
+        connections = await self._accepted.among(handles)
+        hosts = hosts_to_hold(connections, limit)
+        for host, reason in hosts.items():
+            self._held.hold(host, _HOLD_S, reason)
+        _end(self._accepted, surplus(connections, limit), limit)
+        return bool(hosts)
+
+    async def _wait_for_growth(self, count: int) -> bool:
+        """Wait for the next look; returns True, perhaps earlier, if there are ``count`` more descriptors."""
+        began, worked, lowest = time.monotonic(), time.process_time(), self._accepted.next_handle()
+        while True:
+            await asyncio.sleep(min(_GLANCE_S, _LOOK_S) if self._is_at_work else _LOOK_S)
+            handle, passed_s = self._accepted.next_handle(), time.monotonic() - began
+            lowest = min(lowest, handle)
+            if handle >= lowest + count or passed_s >= _LOOK_S:
+                self._is_at_work = time.process_time() - worked > _AT_WORK * passed_s
+                return handle >= lowest + count
 
 
 def _end(accepted: AcceptedConnections, connections: Collection[OpenConnection], limit: int) -> None:

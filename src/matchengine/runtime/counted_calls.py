@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from time import perf_counter_ns
 from typing import Any
@@ -13,6 +12,7 @@ from typing import Any
 import grpc
 
 from matchengine.histogram import Histogram
+from matchengine.security.guard import Serve
 
 
 class CountedCalls:
@@ -22,25 +22,15 @@ class CountedCalls:
         self.ended: Counter[tuple[str, str]] = Counter()
         self.durations = Histogram()
 
-    def observe(self, handler: Any, method: str) -> Any:
-        """The same method handler, with its calls counted."""
-        streams = (handler.request_streaming, handler.response_streaming)
-        kind = "_".join("stream" if is_stream else "unary" for is_stream in streams)
-        behaviour, name = getattr(handler, kind), method.removeprefix("/")
+    def observe(self, serve: Serve, method: str, is_single: bool) -> Serve:
+        """``serve``, with its calls counted; ``is_single`` if they have one request and one answer."""
+        name = method.removeprefix("/")
 
-        async def answer(request: Any, context: Any) -> Any:
-            with self._counting(name, context, is_timed=not any(streams)):
-                return await behaviour(request, context)
+        async def counted(requests: Any, context: Any) -> Any:
+            with self._counting(name, context, is_timed=is_single):
+                return await serve(requests, context)
 
-        async def generate(request: Any, context: Any) -> AsyncIterator[Any]:
-            with self._counting(name, context, is_timed=False):
-                async for response in behaviour(request, context):
-                    yield response
-
-        # gRPC tells by its kind of function how a method answers.
-        counted = generate if inspect.isasyncgenfunction(behaviour) else answer
-        make = getattr(grpc, f"{kind}_rpc_method_handler")
-        return make(counted, handler.request_deserializer, handler.response_serializer)
+        return counted
 
     @contextmanager
     def _counting(self, method: str, context: Any, *, is_timed: bool) -> Iterator[None]:
@@ -48,7 +38,7 @@ class CountedCalls:
         try:
             yield
             code = grpc.StatusCode.OK
-        except (asyncio.CancelledError, GeneratorExit):
+        except asyncio.CancelledError:
             code = grpc.StatusCode.CANCELLED
             raise
         finally:

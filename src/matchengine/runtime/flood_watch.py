@@ -5,7 +5,8 @@ flow control bounds them.  Other frames of HTTP/2 can, such as settings: while a
 others wait.
 
 The watch has gRPC's thread answer a small question every now and then.  If the thread works instead of answering, the
-only connection that is being read is the one to end.
+only connection that is being read is the one to end.  So is one that gives up its calls all the time.  A host that
+floods the node a second time gets no new connections for a while.
 
 Rules of this file.  Large requests keep the thread busy as well, but not for long: flow control bounds what it reads
 before it hands them over.  A connection is ended only after several times that, so a peer can send a snapshot, and a
@@ -18,18 +19,22 @@ import asyncio
 import logging
 import threading
 import time
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import grpc
 
 from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
+from matchengine.runtime.held_hosts import HeldHosts
 
 logger = logging.getLogger(__name__)
 
 #: Time between two questions, in seconds; after a flood they are more frequent for a while.
 _LOOK_S: Final = 0.5
 _ALARMED_LOOK_S: Final = 0.01
-_ALARM_S: Final = 10.0
+_ALARM_S: Final = 20.0
+#: A host is held for less than that, so it is held again at its next flood.
+_HOLD_S: Final = 10.0
 #: Processor time that the thread may take before it answers, in seconds.  Large requests over TLS took up to 0.054.
 _PATIENCE_S: Final = 0.25
 #: The same for connections of a host that has flooded the node in the last ``_ALARM_S``.
@@ -41,10 +46,11 @@ _THREAD: Final = "_poll_wrapper"
 
 
 class FloodWatch:
-    """Watches over the connections that were accepted at ``port``."""
+    """Watches over ``accepted``, and has the hosts ``held`` that flood the node again."""
 
-    def __init__(self, port: int) -> None:
-        self._port = port
+    def __init__(self, accepted: AcceptedConnections, held: HeldHosts) -> None:
+        self._accepted = accepted
+        self._held = held
         #: The hosts that have flooded the node, and until when they are remembered.
         self._alarms: dict[str, float] = {}
 
@@ -52,38 +58,49 @@ class FloodWatch:
         """Ask again and again, until this is cancelled."""
         # It never connects, so it always waits for a state that it does not have: gRPC's thread says so at once.
         async with grpc.aio.insecure_channel("ipv4:127.0.0.1:1") as channel:
-            with AcceptedConnections(self._port) as accepted:
-                while True:
-                    answer = asyncio.ensure_future(channel.wait_for_state_change(grpc.ChannelConnectivity.READY))
-                    try:
-                        await self._wait(answer, accepted)
-                    finally:
-                        answer.cancel()
-                    self._alarms = {host: until for host, until in self._alarms.items() if until > time.monotonic()}
-                    await asyncio.sleep(_ALARMED_LOOK_S if self._alarms else _LOOK_S)
+            while True:
+                answer = asyncio.ensure_future(channel.wait_for_state_change(grpc.ChannelConnectivity.READY))
+                try:
+                    await self._wait(answer)
+                finally:
+                    answer.cancel()
+                self._alarms = {host: until for host, until in self._alarms.items() if until > time.monotonic()}
+                await asyncio.sleep(_ALARMED_LOOK_S if self._alarms else _LOOK_S)
 
-    async def _wait(self, answer: asyncio.Future[None], accepted: AcceptedConnections) -> None:
+    async def end_reported(self, next_flood: Callable[[], Awaitable[str]]) -> None:
+        """End each connection that ``next_flood()`` names, until this is cancelled."""
+        while True:
+            name = await next_flood()
+            for connection in await self._connections():
+                if connection.name == name:
+                    self._end(connection, "gave up its calls all the time")
+
+    async def _wait(self, answer: asyncio.Future[None]) -> None:
         """Return when gRPC's thread has answered, and end what keeps it from that."""
         began_s = _worked_s()
         while not (await asyncio.wait((answer,), timeout=_STEP_S))[0]:
             worked_s = _worked_s() - began_s
             if worked_s > (_ALARMED_PATIENCE_S if self._alarms else _PATIENCE_S):
-                before = await accepted.among(accepted.handles())
+                before = await self._connections()
                 await asyncio.wait((answer,), timeout=_STEP_S)
-                flood = most_read(before, await accepted.among(accepted.handles()))
+                flood = most_read(before, await self._connections())
                 if flood is None or answer.done():
                     continue
                 if worked_s > _PATIENCE_S or flood.peer[0] in self._alarms:
-                    self._end(accepted, flood)
+                    self._end(flood, "kept the node from reading any other")
                     began_s = _worked_s()
 
-    def _end(self, accepted: AcceptedConnections, flood: OpenConnection) -> None:
+    async def _connections(self) -> list[OpenConnection]:
+        return await self._accepted.among(self._accepted.handles())
+
+    def _end(self, flood: OpenConnection, harm: str) -> None:
         host = flood.peer[0]
-        if host not in self._alarms:
-            text = "ended a connection of %(host)s, which kept the node from reading any other"
-            logger.warning(text, {"host": host})
+        if host in self._alarms:
+            self._held.hold(host, _HOLD_S, f"another one of them {harm}")
+        else:
+            logger.warning("ended a connection of %(host)s, which %(harm)s", {"host": host, "harm": harm})
         self._alarms[host] = time.monotonic() + _ALARM_S
-        accepted.end(flood)
+        self._accepted.end(flood)
 
 
 def most_read(before: list[OpenConnection], after: list[OpenConnection]) -> OpenConnection | None:

@@ -33,19 +33,20 @@ from matchengine.grpc_endpoints import add_port, make_server, services_of
 from matchengine.raft.proposals import ChangeMembership
 from matchengine.raft.ready import SoftState
 from matchengine.raft.types import Configuration, Index, Role, ServerId, Term
-from matchengine.runtime.connection_limit import ConnectionLimit
 from matchengine.runtime.feature_levels import FeatureLevels
-from matchengine.runtime.flood_watch import FloodWatch
 from matchengine.runtime.grpc_log import quiet_grpc
 from matchengine.runtime.measurements import MeasuredMachine, Measurements
 from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
+from matchengine.runtime.port_watch import watch_port
 from matchengine.runtime.session_limit import SessionLimit
 from matchengine.runtime.standstills import SHARE, Standstills, Turn
 from matchengine.security.call_limits import CallLimits
+from matchengine.security.fair_turns import FairTurns
 from matchengine.security.folder import TlsFolder
 from matchengine.security.guard import Guard, caller, forwarded_caller
 from matchengine.security.identity import AccessRole, Identity
+from matchengine.security.open_calls import OpenCalls
 from matchengine.security.request_memory import NodeMemory
 from matchengine.sessions import SessionCommand, SessionMachine
 from matchengine.state_machine import StateMachine, require_machine
@@ -107,6 +108,9 @@ class RaftNode:
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
+        #: Shares the event loop between clients.
+        self.turns = FairTurns(config.quiet_share / 100)
+        self._calls = OpenCalls()
         self._standstills = Standstills()
         self._copying = asyncio.Lock()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
@@ -141,7 +145,6 @@ class RaftNode:
         quiet_grpc()
         self._loop = asyncio.get_running_loop()
         self._reader = LeaderReader(self.config.timing.election_timeout_ms / 1000, self.tls)
-        self._server = make_server()
         await self._engine.open()
         self._running = True
         try:
@@ -163,11 +166,13 @@ class RaftNode:
         is_forwarded = self._engine.service_address.startswith("unix:")
         identify = None if self.tls is None else forwarded_caller if is_forwarded else caller
         config = self.config
+        # That process has one connection for all of its clients.
+        self._server = make_server(0 if is_forwarded else config.client_open_calls)
         limits = CallLimits(
             config.client_calls, config.client_open_calls, config.client_memory * 2**20, self.request_memory
         )
         observe = None if self.measurements is None else self.measurements.calls.observe
-        services = services_of(self._server, Guard(identify, limits, observe))
+        services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe))
         self._engine.add_to(services)
         for add in self._services:
             add(self, services)
@@ -193,8 +198,7 @@ class RaftNode:
         """Binary order entry has its own limit.  With HashiCorp's engine, clients are connected to its process."""
         port = address.rpartition(":")[2]
         if port.isdigit():
-            self.run_until_stopped(ConnectionLimit(int(port), self.config.connections).keep())
-            self.run_until_stopped(FloodWatch(int(port)).keep())
+            self.run_until_stopped(watch_port(int(port), self.config, self._calls))
 
     async def stop(self) -> None:
         """Hand leadership over if possible, then stop; does nothing if the node does not run."""
@@ -417,10 +421,10 @@ class RaftNode:
         """As :meth:`examine`, but entries wait only for ``copy()``; the function that it returns runs beside them."""
         # One copy at a time, because each is as large as the state.
         async with self._standstills.turn() as turn, self._copying:
-            index, look = await self._examine(copy, turn)
+            index, look = await self._examine(copy, turn, is_copy=True)
             return index, await outlast(asyncio.to_thread(turn.timed(look)))
 
-    async def _examine(self, look: Callable[[], T], turn: Turn) -> tuple[Index, T]:
+    async def _examine(self, look: Callable[[], T], turn: Turn, *, is_copy: bool = False) -> tuple[Index, T]:
         given_up = threading.Event()
 
         def look_if_wanted() -> T:
@@ -428,7 +432,7 @@ class RaftNode:
                 raise BusyError("the caller has given up")
             return look()
 
-        timed = turn.timed(look_if_wanted)
+        timed = turn.timed(look_if_wanted, is_copy=is_copy)
         asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._engine.replica.examine(timed, done))
         # Until it ends, the client has its turn: otherwise short deadlines would get around the limit.
         return await outlast(asked, given_up.set)

@@ -20,6 +20,10 @@ T = TypeVar("T")
 #: The part of the time that one client may take in the long run, and what it may take at once, in seconds.
 SHARE: Final = 0.1
 AT_ONCE_S: Final = 0.05
+#: Every order waits for a copy of the state, so a client may have copies made only for this part of the time.  That
+#: adds no more than so many seconds to its wait: a large copy is rare anyway.
+COPY_SHARE: Final = 0.01
+_LONGEST_FOR_COPY_S: Final = 2.0
 #: A client that would have to wait longer is refused, in seconds.
 PATIENCE_S: Final = 10.0
 #: Clients that are remembered; those that have nothing to wait for are forgotten first.
@@ -34,7 +38,7 @@ class Turn:
         #: When the client has made up for its work.
         self._due_s = 0.0
 
-    def timed(self, look: Callable[[], T]) -> Callable[[], T]:
+    def timed(self, look: Callable[[], T], *, is_copy: bool = False) -> Callable[[], T]:
         """``look``, whose processor time counts; it may run on any thread."""
 
         def run() -> T:
@@ -42,7 +46,10 @@ class Turn:
             try:
                 return look()
             finally:
-                self.spend(time.thread_time() - began)
+                seconds = time.thread_time() - began
+                self.spend(seconds)
+                if is_copy:
+                    self._due_s += min(seconds / COPY_SHARE - seconds / SHARE, _LONGEST_FOR_COPY_S)
 
         return run
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Awaitable, Callable
 from functools import lru_cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, cast
 
 import grpc
 from google.protobuf.message import Message
@@ -19,21 +19,25 @@ from matchengine.errors import BusyError
 from matchengine.failures import FailureReason, failure_metadata
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.caller import CALLER, CLIENT, REQUEST_MEMORY
+from matchengine.security.fair_turns import TURNS, FairTurns
 from matchengine.security.identity import AccessRole, Identity, parse_identity
 from matchengine.security.method_roles import LeastRole, least_role
+from matchengine.security.open_calls import OpenCalls, counting
 
 CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
+#: Serves a call, with its stream of requests and its context.
+Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
 
 #: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
 _CALLER_KEY: Final = "matchengine-caller"
 
-#: The constructors of method handlers, by whether requests and responses are streams.
+#: Where a handler has its method, by whether requests and responses are streams.
 _KINDS: Final = {
-    (False, False): ("unary_unary", grpc.unary_unary_rpc_method_handler),
-    (False, True): ("unary_stream", grpc.unary_stream_rpc_method_handler),
-    (True, False): ("stream_unary", grpc.stream_unary_rpc_method_handler),
-    (True, True): ("stream_stream", grpc.stream_stream_rpc_method_handler),
+    (False, False): "unary_unary",
+    (False, True): "unary_stream",
+    (True, False): "stream_unary",
+    (True, True): "stream_stream",
 }
 
 
@@ -66,16 +70,24 @@ def forwarded_caller(context: CallContext) -> Identity | None:
 class Guard:
     """Admits calls to the services of one server: of those whose role suffices, and who keep to the ``limits``.
 
-    ``identify`` finds out who calls; without it, there are no certificates and no roles.  Nodes have no limits.
-    ``observe(handler, method)`` wraps the methods for clients outside of the check, so it also sees refused calls.
+    ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
+    in ``calls``, and wait for their ``turns``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
+    methods for clients outside of the check, so it also sees refused calls.
     """
 
     def __init__(
-        self, identify: FindIdentity | None, limits: CallLimits, observe: Callable[[Any, str], Any] | None = None
+        self,
+        identify: FindIdentity | None,
+        limits: CallLimits,
+        calls: OpenCalls,
+        turns: FairTurns,
+        observe: Callable[[Serve, str, bool], Serve] | None = None,
     ) -> None:
         self._observe = observe
         self._identify = identify
         self._limits = limits
+        self._calls = calls
+        self._turns = turns
         self._services: set[str] = set()
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
@@ -87,74 +99,116 @@ class Guard:
         least = least_role(method, self._services)
         if self._identify is None and least is AccessRole.NODE:
             return handler
-        kind, make = _KINDS[handler.request_streaming, handler.response_streaming]
-        behaviour = getattr(handler, kind)
+        behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
 
-        def size_of(request: Any) -> int:
-            # Neither a stream of requests, nor bytes that cannot be parsed.
-            return request.ByteSize() if isinstance(request, Message) else 0
-
-        async def answer(request: Any, context: CallContext) -> Any:
-            client, size = await self._authorize(request, context, method, least), size_of(request)
-            await self._admit(client, size, context)
+        async def serve(requests: Any, context: CallContext) -> Any:
+            found = None if self._identify is None else self._identify(context)
+            call = _Call(context, found, requests if handler.request_streaming else None)
+            if call.connection:
+                self._calls.begin(call.connection)
             try:
-                return await behaviour(request, context)
+                await self._admit(call, method, least)
+                return await behaviour(call.request, context)
+            except grpc.aio.AbortError as error:
+                # The call refers to its error, and the error's frames to the call.  With many refused calls, collecting
+                # such cycles would stop the node for 10 ms, twice a second.
+                error.__traceback__ = error.__context__ = None
+                raise
             finally:
-                self._leave(client, size)
+                if call.counted_bytes is not None:
+                    self._limits.end(call.client, call.counted_bytes)
+                    self._turns.answer(call.client)
 
-        async def generate(request: Any, context: CallContext) -> AsyncIterator[Any]:
-            client, size = await self._authorize(request, context, method, least), size_of(request)
-            await self._admit(client, size, context)
-            try:
-                async for response in behaviour(request, context):
-                    yield response
-            finally:
-                self._leave(client, size)
+        is_single = not (handler.request_streaming or handler.response_streaming)
+        served = serve if self._observe is None or least is AccessRole.NODE else self._observe(serve, method, is_single)
+        # To gRPC every method has a stream of requests.  Otherwise it would hide calls that end before their request.
+        make: Any = grpc.stream_stream_rpc_method_handler
+        if not handler.response_streaming:
+            make = grpc.stream_unary_rpc_method_handler
+        return make(served, counting(handler.request_deserializer), handler.response_serializer)
 
-        # gRPC tells by its kind of function how a method answers.
-        guarded = generate if inspect.isasyncgenfunction(behaviour) else answer
-        made = make(guarded, handler.request_deserializer, handler.response_serializer)
-        return made if self._observe is None or least is AccessRole.NODE else self._observe(made, method)
+    async def _admit(self, call: _Call, method: str, least: LeastRole) -> None:
+        """Return when the call may be served; ends it otherwise."""
+        try:
+            await call.read_request()
+            await self._authorize(call, method, least)
+            await self._count(call)
+        except asyncio.CancelledError:
+            if call.connection:
+                self._calls.give_up(call.connection)
+            raise
+        finally:
+            if call.client:
+                self._turns.count(call.client)  # also a call that is not served takes time
 
-    async def _authorize(self, request: Any, context: CallContext, method: str, least: LeastRole) -> str:
-        """The client whose role suffices; ``""`` if there are no limits for it.  Ends the call if it is not allowed."""
+    async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
+        """End the call if the role of its caller does not suffice."""
         if self._identify is None:
-            return _connection(context)
-        needed = least if isinstance(least, int) else least(request)
-        found = self._identify(context)
+            return
+        needed, found = least if isinstance(least, int) else least(call.request), call.identity
         if found is None or found.role < needed:
             who = "the certificate has no role of this cluster" if found is None else f"this is {found}"
             text = f"{method.removeprefix('/')} needs the role {needed.name.lower()}; {who}"
-            await context.abort(grpc.StatusCode.PERMISSION_DENIED, text, failure_metadata(FailureReason.REFUSED))
+            await call.context.abort(grpc.StatusCode.PERMISSION_DENIED, text, failure_metadata(FailureReason.REFUSED))
         # Each call is served by a task of its own, so this holds for that call, and for the tasks that it starts.
         CALLER.set(str(found))
-        return "" if found.role is AccessRole.NODE else str(found)
 
-    async def _admit(self, client: str, size: int, context: CallContext) -> None:
-        """Count a call of the client, with a request of this size; ends the call if a limit is reached."""
+    async def _count(self, call: _Call) -> None:
+        """Count the call against the limits of its client, and wait for its turn; ends it if a limit is reached."""
+        client = call.client
         if not client:
             return
+        # Neither a stream of requests, nor bytes that cannot be parsed.
+        size = call.request.ByteSize() if isinstance(call.request, Message) else 0
         try:
             wait_s = self._limits.begin(client, size)
         except BusyError as error:
             metadata = failure_metadata(FailureReason.BUSY)
-            await context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, str(error), metadata)
+            await call.context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, str(error), metadata)
+        call.counted_bytes = size
         CLIENT.set(client)
         REQUEST_MEMORY.set(self._limits.memory_of(client))
+        TURNS.set(self._turns)
         if wait_s:
-            try:
-                await asyncio.sleep(wait_s)
-            except asyncio.CancelledError:
-                self._limits.end(client, size)
-                raise
+            await asyncio.sleep(wait_s)
+        if not self._turns.ask(client):
+            await self._turns.wait_in_line(client)
 
-    def _leave(self, client: str, size: int) -> None:
-        if client:
-            self._limits.end(client, size)
+
+class _Call:
+    """A call of ``identity``; ``request`` is its stream of requests, or None until its only one is read."""
+
+    def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
+        self.context = context
+        self.identity = identity
+        self.request = request
+        is_node = identity is not None and identity.role is AccessRole.NODE
+        #: Both are ``""`` if there are no limits for them.
+        self.connection = "" if is_node else _connection(context)
+        self.client = self.connection if identity is None or is_node else str(identity)
+        #: The size of the request, once the call counts against the limits of its client.
+        self.counted_bytes: int | None = None
+
+    async def read_request(self) -> None:
+        """Read the only request; the call is cancelled if it has ended without one."""
+        if self.request is None:
+            self.request = await self.context.read()
+            if self.request is grpc.aio.EOF:
+                raise asyncio.CancelledError
+
+
+def _as_coroutine(behaviour: Any) -> Serve:
+    """A method that writes its responses, for one that may yield them."""
+
+    async def write_all(request: Any, context: CallContext) -> None:
+        async for response in behaviour(request, context):
+            await context.write(response)
+
+    return write_all if inspect.isasyncgenfunction(behaviour) else cast("Serve", behaviour)
 
 
 def _connection(context: CallContext) -> str:
-    """The other end of a connection without a certificate; ``""`` for a socket that other programs forward to."""
+    """The other end of a connection; ``""`` for a socket that other programs forward to."""
     peer = context.peer()
     return "" if peer.startswith("unix") else peer
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Awaitable, Callable, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import grpc
@@ -12,6 +10,7 @@ import grpc
 from matchengine.edge.request_errors import InvalidArgumentError, UnsupportedError
 from matchengine.levels import MAX_LEVEL, Levels
 from matchengine.raft.types import Role
+from matchengine.runtime.memory_watch import resident_bytes
 from matchengine.runtime.tracing import trace_entry
 from matchengine.service.backups import Backups
 from matchengine.service.errors import streaming, unary
@@ -35,7 +34,6 @@ _ROLES: Final = {
     Role.CANDIDATE: cluster_pb2.SERVER_ROLE_CANDIDATE,
     Role.LEADER: cluster_pb2.SERVER_ROLE_LEADER,
 }
-_STATM: Final = Path("/proc/self/statm")
 
 
 class PeerService(PeerServicer):
@@ -80,7 +78,7 @@ class ClusterService(ClusterServicer):
             state_hash=state_hash,
             fsync_us=status.fsync_us,
             terms_seen=status.terms_seen,
-            resident_bytes=_resident_bytes(),
+            resident_bytes=resident_bytes(),
             last_contact_ms=status.last_contact_ms,
             active_levels=_wire_levels(levels.active),
             newest_levels=_wire_levels(levels.newest),
@@ -138,15 +136,6 @@ def _levels_of(message: cluster_pb2.FeatureLevels) -> Levels:
 
 def _wire_levels(levels: Levels | None) -> cluster_pb2.FeatureLevels | None:
     return None if levels is None else cluster_pb2.FeatureLevels(library=levels.library, machine=levels.machine)
-
-
-def _resident_bytes() -> int:
-    """Resident memory of this process; 0 where the system does not report it."""
-    try:
-        pages = int(_STATM.read_text().split()[1])
-    except OSError:
-        return 0
-    return pages * os.sysconf("SC_PAGESIZE")
 
 
 def add_cluster(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

@@ -62,7 +62,8 @@ class Followers:
         self._reading = asyncio.Lock()
         #: Held while earlier positions are found: each step of that takes milliseconds.
         self._going_back = asyncio.Lock()
-        self._news: dict[Feed, asyncio.Event] = {}
+        #: Who waits for news of each feed, in the order of arrival.
+        self._news: dict[Feed, dict[asyncio.Future[None], None]] = {}
         #: Those who follow many accounts; see :meth:`told_of`.
         self._listeners: dict[Feed, set[Callable[[], bool]]] = {}
         #: What is done for a single follower counts here, or in one of the others: see :meth:`share_of`.
@@ -143,16 +144,33 @@ class Followers:
         Raises an error if the node has lost the cluster or is far behind, so that the client goes to another one.
         """
         if feed.sequence > sequence:
+            await self._node.turns.go_on(feed)
             return True
         listings = self._engine.listings
         try:
             async with asyncio.timeout(QUIET_S):
                 while feed.sequence <= sequence and self._engine.listings == listings:
                     self._wanted.set()
-                    await self._news.setdefault(feed, asyncio.Event()).wait()
+                    await self._next_news(feed)
         except TimeoutError:
             await self.require_current([(feed, sequence)])
         return feed.sequence > sequence
+
+    async def _next_news(self, feed: Feed) -> None:
+        waiting, woken = self._news.setdefault(feed, {}), asyncio.get_running_loop().create_future()
+        waiting[woken] = None
+        try:
+            await woken
+        finally:
+            del waiting[woken]
+
+    def _wake(self, feed: Feed) -> int:
+        """Let the followers of a feed go on, each in its turn; returns their number, or 0 if none waits."""
+        waiting = self._news.pop(feed, None)
+        if not waiting:
+            return 0
+        self._node.turns.give(feed, waiting)
+        return feed.followers
 
     async def require_current(self, reached: Iterable[tuple[Feed, int]]) -> None:
         """Raise an error if the node has lost the cluster, or is behind a sequence that a client has reached.
@@ -215,17 +233,13 @@ class Followers:
                 async with self._reading:
                     await paced(feeds.catch_up())
                 for feed in feeds.changed:
-                    event = self._news.pop(feed, None)
-                    if event is not None:
-                        event.set()
-                        told += feed.followers
+                    told += self._wake(feed)
                     told += sum(listener() for listener in self._listeners.get(feed, ()))
                 feeds.changed.clear()
             if self._engine.listings != listings:
                 listings = self._engine.listings
-                for event in self._news.values():
-                    event.set()
-                self._news.clear()
+                for feed in tuple(self._news):
+                    self._wake(feed)
             await asyncio.sleep(max(_BUSY_PAUSE_S if self._all_wait() else _PAUSE_S, told * _MESSAGE_S))
             await self._until_wanted()
 

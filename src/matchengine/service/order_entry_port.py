@@ -51,6 +51,7 @@ class OrderEntryPort:
     def __init__(self, node: RaftNode, address: str, rate: OrderRate) -> None:
         self.order_entry = BinaryOrderEntry(node, rate)
         self.memory = node.request_memory
+        self.turns = node.turns
         self._node = node
         self._address = address
         self._clients: set[_Client] = set()
@@ -128,6 +129,7 @@ class _Client(asyncio.Protocol):
         self._port = port
         self._loop = asyncio.get_running_loop()
         self.connection = OrderConnection(port.order_entry, self)
+        self._name = ""
         self._watch = ConnectionWatch(self.connection, self._loop.time())
 
     # --- asyncio ---------------------------------------------------------------------------
@@ -143,6 +145,7 @@ class _Client(asyncio.Protocol):
             self._identify(identity_in(certificate))
         client = self.connection.caller or str(transport.get_extra_info("peername"))
         self.connection.memory = RequestMemory(node=self._port.memory, client=client)
+        self._name = client
 
     def _identify(self, identity: Identity | None) -> None:
         if identity is None or identity.role < AccessRole.TRADER:
@@ -152,6 +155,8 @@ class _Client(asyncio.Protocol):
             self.connection.caller = str(identity)
 
     def data_received(self, data: bytes) -> None:
+        if self._port.turns.has_busy_client:
+            self._port.turns.ask(self._name)  # to go first if it is quiet; it never waits
         self.connection.received(data)
 
     def pause_writing(self) -> None:
@@ -168,6 +173,7 @@ class _Client(asyncio.Protocol):
 
     def write(self, data: bytes) -> None:
         """See :class:`matchengine.edge.order_connection.Link`."""
+        self._port.turns.answer(self._name)
         if not self._transport.is_closing():  # otherwise asyncio logs a line for every answer to a client that has gone
             self._transport.write(data)
 

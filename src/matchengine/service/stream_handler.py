@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TypeVar
+from collections.abc import AsyncIterator, Awaitable
+from typing import Generic, TypeVar
 
 import grpc
 from google.protobuf.message import DecodeError
 
-from matchengine.edge.contracts import CommandRequest, Commands
+from matchengine.edge.contracts import CommandRequest, Commands, StreamTransport
 from matchengine.edge.request_stream import RequestStream
+from matchengine.engine import Outcome
 from matchengine.errors import MatchEngineError
-from matchengine.security.caller import REQUEST_MEMORY
+from matchengine.security.caller import CLIENT, REQUEST_MEMORY
+from matchengine.security.fair_turns import TURNS, FairTurns
 from matchengine.security.request_memory import RequestMemory
 from matchengine.service.errors import abort
 from matchengine.service.strict import unparsable
@@ -23,12 +26,57 @@ R = TypeVar("R")
 async def answer_stream(commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R]) -> None:
     """Answer all requests of a stream; its first failure becomes the status of the call."""
     try:
-        memory = REQUEST_MEMORY.get() or RequestMemory()
-        await _run(RequestStream(commands, context, grpc.aio.EOF, asyncio.Event, memory))
+        memory, turns = REQUEST_MEMORY.get() or RequestMemory(), TURNS.get()
+        transport: StreamTransport[R] = context
+        if turns is not None:
+            commands = transport = _InTurn(commands, context, turns)
+        await _run(RequestStream(commands, transport, grpc.aio.EOF, asyncio.Event, memory))
     except MatchEngineError as error:
         await abort(context, error)
     except DecodeError:
         await abort(context, unparsable())
+
+
+class _InTurn(Generic[Q, R]):
+    """The commands and the transport of a stream, whose work waits for the ``turns`` of its client.
+
+    An answer waits as well if more are to come.  They would otherwise be made together, as they were committed.
+    """
+
+    def __init__(self, commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R], turns: FairTurns) -> None:
+        self.propose = commands.propose
+        self._commands = commands
+        self._context = context
+        self._turns = turns
+        self._client = CLIENT.get()
+        self._unanswered = 0
+
+    async def read(self) -> Q:
+        request = await self._context.read()
+        self._unanswered += 1
+        if not self._turns.ask(self._client):
+            await self._turns.wait_in_line(self._client)
+        return request
+
+    def write(self, response: R) -> Awaitable[None]:
+        self._turns.answer(self._client)
+        return self._context.write(response)
+
+    async def whole(self, request: Q, outcome: Outcome, limit: int) -> R:
+        self._unanswered -= 1
+        if self._unanswered:
+            await self._turns.go_on(self._client)
+        return await self._commands.whole(request, outcome, limit)
+
+    def slices(self, request: Q, outcome: Outcome) -> AsyncIterator[R]:
+        self._unanswered -= 1
+        responses = self._commands.slices(request, outcome)
+        return self._after_turn(responses) if self._unanswered else responses
+
+    async def _after_turn(self, responses: AsyncIterator[R]) -> AsyncIterator[R]:
+        await self._turns.go_on(self._client)
+        async for response in responses:
+            yield response
 
 
 async def _run(stream: RequestStream[Q, R]) -> None:
