@@ -3,7 +3,8 @@
 python tests/hostile/run_hostile.py [ATTACK...] [--seconds 10] [--plain]
 
 Each attack meets a new node.  The attacker has the certificate of an administrator.  It runs with idle priority: it
-stands for another machine, so it gets only the processor time that node and client leave.
+stands for another machine, so it gets only the processor time that node and client leave.  The node holds floods
+back by their address, so the newcomer has another one.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from pathlib import Path
 
 from attacks import ATTACKS, ON_LARGE_BOOK, Target, fill_book
@@ -30,6 +31,7 @@ from matchengine.security.identity import AccessRole, Identity
 
 COMMAND = (sys.executable, Path(__file__).with_name("skewed_node.py"), "node", "--bootstrap", "--id", "a")
 IDLE_PRIORITY = ("chrt", "--idle", "0")
+OTHER_HOST = "127.0.0.2"
 ROLES = {"a": AccessRole.NODE, "innocent": AccessRole.ADMIN, "attacker": AccessRole.ADMIN}
 LINE = "{:34} {:>6} {:>6} {:>7} {:>7} {:>6} {:>7} {:>8} {:>10}"
 TITLES = ("attack (times in ms)", "orders", "p50", "p99", "before", "ratio", "worst", "newcomer", "MiB")
@@ -54,16 +56,36 @@ def running_node(tls: dict[str, str]) -> Iterator[Target]:
                 sys.exit(f"exit code of the node: {node.returncode}\n{Path(errors.name).read_text()[-2000:]}")
 
 
+@asynccontextmanager
+async def from_another_host(address: str) -> AsyncIterator[str]:
+    """An address that leads to ``address`` from OTHER_HOST.  A channel of gRPC cannot choose its own end."""
+    host, _, port = address.rpartition(":")
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer):
+            while data := await reader.read(65536):
+                writer.write(data)
+
+    async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError, asyncio.CancelledError):
+            answers, requests = await asyncio.open_connection(host, int(port), local_addr=(OTHER_HOST, 0))
+            await asyncio.gather(copy(reader, requests), copy(answers, writer))
+
+    async with await asyncio.start_server(relay, host) as server:
+        yield f"{host}:{server.sockets[0].getsockname()[1]}"
+
+
 async def newcomer_ms(address: str, tls: str, after_s: float) -> float:
     """How long a client that comes late takes to connect, open a session and place an order; infinite if it fails."""
     await asyncio.sleep(after_s)
-    began = time.perf_counter()
-    try:
-        async with ExchangeClient(address, account=2, tls=tls) as client:
-            await client.new_order("ACME", BUY, "1", price="98", cl_ord_id=1)
-            return 1000 * (time.perf_counter() - began)
-    except MatchEngineError:
-        return math.inf
+    async with from_another_host(address) as relay:
+        began = time.perf_counter()
+        try:
+            async with ExchangeClient(relay, account=2, tls=tls) as client:
+                await client.new_order("ACME", BUY, "1", price="98", cl_ord_id=1)
+                return 1000 * (time.perf_counter() - began)
+        except MatchEngineError:
+            return math.inf
 
 
 async def measure(name: str, seconds: float, target: Target, tls: str) -> str:
