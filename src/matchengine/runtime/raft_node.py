@@ -198,7 +198,7 @@ class RaftNode:
         """Binary order entry has its own limit.  With HashiCorp's engine, clients are connected to its process."""
         port = address.rpartition(":")[2]
         if port.isdigit():
-            self.run_until_stopped(watch_port(int(port), self.config, self._calls))
+            self.run_until_stopped(watch_port(int(port), self.config, self._calls, self.status))
 
     async def stop(self) -> None:
         """Hand leadership over if possible, then stop; does nothing if the node does not run."""
