@@ -1,11 +1,14 @@
 """Which connections end when a node has too much in memory."""
 
+import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from matchengine.runtime import memory_watch
 from matchengine.runtime.accepted_connections import OpenConnection
-from matchengine.runtime.memory_watch import heaviest
+from matchengine.runtime.memory_watch import MemoryWatch, heaviest
 
 MIB = 2**20
 
@@ -48,3 +51,27 @@ def test_peers_and_clients_that_hold_little_stay():
 )
 def test_a_connection_has_the_name_that_grpc_gives_it(host, name):
     assert OpenConnection(3, (host, 7), 0).name == name
+
+
+def test_a_state_above_the_limit_does_not_end_a_gateway_again_and_again(monkeypatch, caplog):
+    gateway, resident = OpenConnection(3, ("10.0.0.1", 7), 0), Mock()
+    accepted = Mock(among=AsyncMock(return_value=[gateway]))
+    monkeypatch.setattr(memory_watch, "resident_bytes", resident)
+    for pause in ("_SHORTEST_S", "_LONGEST_S"):
+        monkeypatch.setattr(memory_watch, pause, 0)
+    monkeypatch.setattr(memory_watch, "_trim", lambda: None)
+    watch = MemoryWatch(accepted, {gateway.name: SimpleNamespace(count=64, read=0)}, 1600 * MIB)
+
+    def ends(*mebibytes):
+        """How often the gateway is ended while the watch sees these sizes."""
+        accepted.end.reset_mock()
+        resident.side_effect = [*(size * MIB for size in mebibytes), EOFError]
+        with pytest.raises(EOFError):
+            asyncio.run(watch.keep())
+        return accepted.end.call_count
+
+    assert ends(*[2000] * 40) == memory_watch._ATTEMPTS
+    assert caplog.messages[-1] == "the process needs 2000 MiB for itself, and the limit is 1600: raise --memory"
+    assert ends(*[2100] * 10) == 0
+    assert ends(2101, 2101, 2000) == 1, "clients are still bounded"
+    assert ends(1000, 1600, 1601, 1601, 1000) == 1, "the limit holds again when the state has shrunk"

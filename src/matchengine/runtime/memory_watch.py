@@ -30,6 +30,9 @@ _SHORTEST_S: Final = 0.02
 _LONGEST_S: Final = 1.0
 #: The pause if the memory is above its bound, and no connection is the reason.
 _PAUSE_S: Final = 0.2
+#: After so many attempts to make room, the rest is the process's own.  Clients may add this part of the limit to it.
+_ATTEMPTS: Final = 16
+_MARGIN: Final = 1 / 16
 #: What an open call takes by itself, and at most of requests: one message, and the window of flow control.
 _CALL_BYTES: Final = 32 * 1024
 _MOST_UNREAD_BYTES: Final = 8 * 2**20
@@ -66,22 +69,37 @@ class MemoryWatch:
         self._accepted = accepted
         self._calls = calls
         self._most = most
+        #: Higher than ``most`` while the process needs more for itself.
+        self._bound = most
+        self._margin = int(most * _MARGIN)
 
     async def keep(self) -> None:
         """Look again and again, until this is cancelled."""
         while True:
-            room = self._most - resident_bytes()
-            if room < 0 and not await self._make_room():
-                await asyncio.sleep(_PAUSE_S)
-            else:
-                await asyncio.sleep(min(max(room / _FASTEST, _SHORTEST_S), _LONGEST_S))
+            used = resident_bytes()
+            self._bound = max(self._most, min(self._bound, used + self._margin))
+            if used > self._bound:
+                await self._make_room()
+            await asyncio.sleep(min(max((self._bound - used) / _FASTEST, _SHORTEST_S), _LONGEST_S))
 
-    async def _make_room(self) -> bool:
-        """Return what is free to the system, and end connections if that is not enough; False if neither helps."""
-        await asyncio.to_thread(_trim)
-        used = resident_bytes()
-        if used <= self._most:
-            return True
+    async def _make_room(self) -> None:
+        """Return what is free to the system, and end connections if that is not enough.
+
+        If neither helps, the memory is that of the state or of the program around the node, and the bound rises.
+        """
+        seen = []
+        for _ in range(_ATTEMPTS):
+            await asyncio.to_thread(_trim)
+            seen.append(resident_bytes())
+            if seen[-1] <= self._bound:
+                return
+            await asyncio.sleep(_SHORTEST_S if await self._end_heaviest(seen[-1]) else _PAUSE_S)
+        self._bound = min(seen) + self._margin
+        text = "the process needs %(own)d MiB for itself, and the limit is %(most)d: raise --memory"
+        logger.warning(text, {"own": min(seen) // 2**20, "most": self._most // 2**20})
+
+    async def _end_heaviest(self, used: int) -> bool:
+        """End the connections that hold the most; returns whether there were any."""
         ended = heaviest(await self._accepted.among(self._accepted.handles()), self._calls)
         for connection in ended:
             self._accepted.end(connection)
