@@ -102,6 +102,33 @@ def test_the_line_ends_when_the_quiet_client_has_left(clock):
     asyncio.run(run())
 
 
+@pytest.mark.parametrize(
+    ("gaps", "in_line"),
+    [
+        ((200, 200, 200, 200), [100, 20, 20, 20]),
+        ((50, 50, 200, 50, 50), [50, 50, 100, 50, 50]),  # one standstill changes nothing
+        ((200, 200, 50, 50), [100, 20, 20, 50]),
+    ],
+)
+def test_the_line_is_short_while_quiet_clients_come_too_rarely_to_gain_from_it(clock, gaps, in_line):
+    """The times between the orders of the quiet client, and those in line after each, are in pieces."""
+
+    def waits_after_an_order(turns, gap):
+        assert turns.ask("quiet")
+        waits = 0
+        for _ in range(gap):
+            waits += not turns.ask("busy")
+            clock.work(PIECE_S)
+        return waits
+
+    async def run():
+        turns = FairTurns(0.5)
+        keep_busy(turns, clock, "busy")
+        return [waits_after_an_order(turns, gap) for gap in gaps]
+
+    assert asyncio.run(run()) == pytest.approx(in_line, abs=2)
+
+
 def test_a_quiet_client_without_an_answer_holds_the_others_only_for_a_moment(clock):
     async def run():
         turns = FairTurns(0.5)
@@ -145,8 +172,8 @@ def test_many_followers_are_woken_a_few_at_a_time(clock, count, at_once):
     asyncio.run(run())
 
 
-def test_clients_that_do_nothing_are_forgotten(clock, monkeypatch):
-    monkeypatch.setattr(loop_use, "_MOST_CLIENTS", 2)
+def test_clients_that_do_nothing_are_forgotten(clock):
+    """Also if they are few: a feed that has ended would keep its records."""
     use = loop_use.LoopUse()
     for client, now in (("tom", 0), ("eve", 1), ("ada", 3), ("bob", 3)):
         use.begin(client, now)

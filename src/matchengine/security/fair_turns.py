@@ -24,9 +24,10 @@ from matchengine.security.loop_use import LoopUse
 _BUSY: Final = 0.2
 #: Beside it, the others are quiet if they take less than this part of what the busiest one takes.
 _QUIET: Final = 0.4
-#: Busy clients stay in line for so long after the last piece of a quiet one, in seconds.  Short rounds cost them
-#: throughput, so a client that asks once a second must not cause them all the time.
+#: Busy clients stay in line for so long after the last piece of a quiet one, in seconds, so that the next one finds no
+#: queue.  Short rounds cost them throughput.  If the last two pieces came later than that, the shorter time counts.
 _PRESENT_S: Final = 0.1
+_RARELY_PRESENT_S: Final = 0.02
 #: They give way to one piece for so long at most, in seconds, and may be so far ahead of their share of that.
 _WAY_S: Final = 0.005
 _WAY_AHEAD_S: Final = 0.05
@@ -55,7 +56,9 @@ class FairTurns:
         self._waiting: dict[Hashable, deque[asyncio.Future[None]]] = {}
         #: The quiet clients that wait for an answer, and until when the others give way to each.
         self._first: dict[Hashable, float] = {}
-        self._quiet_at = -math.inf
+        #: When the last piece of a quiet client came, until when busy ones stay in line, and whether it came late.
+        self._quiet_at = self._line_until = -math.inf
+        self._came_late = False
         #: When the time that was given way so far is within its share.
         self._way_due = 0.0
         #: When the last turn began, if it gave way.
@@ -81,12 +84,17 @@ class FairTurns:
         if most <= _BUSY:
             return True
         if use > min(_BUSY, _QUIET * most) or client in self._waiting:
-            return now > self._quiet_at + _PRESENT_S
+            return now > self._line_until
         if self._share:
-            self._quiet_at = now
-            self._first[client] = now + _WAY_S
-            self._run()
+            self._go_first(client, now)
         return True
+
+    def _go_first(self, client: Hashable, now: float) -> None:
+        is_late = now > self._quiet_at + _PRESENT_S
+        self._line_until = now + (_RARELY_PRESENT_S if is_late and self._came_late else _PRESENT_S)
+        self._quiet_at, self._came_late = now, is_late
+        self._first[client] = now + _WAY_S
+        self._run()
 
     def wait_in_line(self, client: Hashable) -> asyncio.Future[None]:
         """A future that is done when the next piece of ``client`` may begin."""
@@ -119,7 +127,7 @@ class FairTurns:
     def _may_go_on(self, client: Hashable) -> bool:
         now = time.monotonic()
         is_busy = self._use.begin(client, now) > _BUSY or client in self._waiting
-        return not is_busy or now > self._quiet_at + _PRESENT_S
+        return not is_busy or now > self._line_until
 
     def _line_up(self, client: Hashable, turns: Collection[asyncio.Future[None]]) -> None:
         self._waiting.setdefault(client, deque()).extend(turns)

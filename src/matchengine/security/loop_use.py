@@ -17,8 +17,8 @@ _MEMORY_S: Final = 0.1
 _LONGEST_S: Final = 0.002
 #: Pieces of one client are counted together for so long, because reading the processor time is a call of the system.
 _SHORTEST_S: Final = 0.0005
-#: Clients that are remembered; those that have done nothing for a second are forgotten first.
-_MOST_CLIENTS: Final = 8192
+#: Clients that have done nothing for so long are forgotten.  One may be a feed that has ended, with all its records.
+_FORGET_S: Final = 1.0
 
 
 class LoopUse:
@@ -27,6 +27,7 @@ class LoopUse:
     def __init__(self) -> None:
         #: For each client, its part and when it had that.
         self._parts: dict[Hashable, tuple[float, float]] = {}
+        self._forgot_at = 0.0
         self._most = (0.0, 0.0)
         #: For whom the loop works, with the part, the time and the loop's processor time when it began.
         self._current: Hashable = None
@@ -45,8 +46,9 @@ class LoopUse:
 
     def _count(self, client: Hashable, worked_s: float, now: float) -> None:
         part = self._part_of(client, now) + worked_s / _MEMORY_S
-        if len(self._parts) >= _MOST_CLIENTS and client not in self._parts:
-            self._parts = {name: known for name, known in self._parts.items() if known[1] > now - 1}
+        if now > self._forgot_at + _FORGET_S:
+            self._parts = {name: known for name, known in self._parts.items() if known[1] > now - _FORGET_S}
+            self._forgot_at = now
         self._parts[client] = (part, now)
         if part > self.most(now):
             self._most = (part, now)
