@@ -54,7 +54,7 @@ func TestACallWaitsForTheServices(t *testing.T) {
 	}
 }
 
-// Nodes read compressed requests; without this, their callers would be told that there is no decompressor.
+// These nodes read compressed requests; without this, their callers would be told that there is no decompressor.
 func TestCompressedRequestsAreRead(t *testing.T) {
 	if encoding.GetCompressor("gzip") == nil {
 		t.Error("gzip is not known")
