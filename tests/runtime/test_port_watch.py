@@ -50,7 +50,7 @@ def test_a_flood_from_the_host_of_a_peer_does_not_keep_the_peer_out(peer, source
             for host in (OWN, source):
                 limit._held.hold(host, 3600, "it floods")
             while source in limit._held._releases:  # noqa: ASYNC110 - no event tells it
-                await asyncio.sleep(0.001)
+                await asyncio.sleep(0)
             limit._held.hold(source, 3600, "it floods again")
             done.set_result(first_accepted(server, OWN, source, "127.0.0.4"))
 

@@ -5,8 +5,8 @@ The system drops them, which costs the node nothing.  Connections that are open 
 The means is a key for signed TCP segments (RFC 2385) on the listening socket: a host that has one there must sign, and
 the key is random.  A socket filter would do as well, but newer kernels allow none on TCP sockets without privileges.
 
-Rules of this file.  The host of a peer is never kept out, whoever else floods the node from there.  An election needs
-new connections.
+Rules of this file.  The host of a peer is never kept out, even if a client floods the node from there.  An election
+needs new connections.
 """
 
 from __future__ import annotations
