@@ -31,7 +31,8 @@ from matchengine.exchange.reference_records import ReferenceOrder
 from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, OrdType, Rule, Side, TimeInForce
 from matchengine.service.accounts import pack_limits
 from matchengine.service.instrument_rules import pack_rules
-from matchengine.service.market_data import _order, add_levels
+from matchengine.service.market_data import add_levels
+from matchengine.service.open_orders import wire_order
 from matchengine.service.translation import Translator
 from matchengine.testing.linearizability import Operation, check
 from matchengine.v1 import exchange_pb2 as pb
@@ -87,7 +88,7 @@ class Exchange:
             add_levels(response, instrument, bids, asks)
             return depth_of(response)
         order = self.engine.order(call.account, call.cl_ord_id)
-        return order_of(pb.OrderResponse() if order is None else _order(self.engine, order, 1))
+        return order_of(pb.OrderResponse() if order is None else wire_order(self.engine, order, 1))
 
 
 def _settings(instrument, setting):
