@@ -211,20 +211,3 @@ async def test_a_feed_for_which_no_follower_waits_is_read_seldom(make_node, monk
             while feed.sequence < 4:  # noqa: ASYNC110 - a follower that waited would have it read
                 await asyncio.sleep(0)
     node.stop_companions()
-
-
-async def test_packed_trades_do_not_wait_while_the_time_for_books_is_used_up(make_node):
-    exchange = Market([make_node()])
-    node = exchange.nodes[0]
-    service = feeds.FeedsService(node, node.machine.inner)
-    following, sent = service._followers, asyncio.Queue()
-    following.share = SimpleNamespace(is_used_up=True)
-    async with following.follow(following.books, 1):
-        request = pb.TradesRequest(symbol="ACME", packed=True)
-        trades = asyncio.create_task(service.Trades(request, SimpleNamespace(write=sent.put)))
-        await asyncio.wait_for(sent.get(), 30)
-        assert not following._all_wait()
-        trades.cancel()
-        await asyncio.wait([trades])
-        assert following._all_wait()
-    node.stop_companions()

@@ -95,9 +95,8 @@ class FeedsService(FeedsServicer):
         instrument = await self._instrument(request.symbol, after)
         description = wire_instrument(engine_of(self._node), instrument) if request.packed else None
         stream = TradeStream(self._followers, self._trades, instrument, description, send)
-        books = self._followers.books
-        async with self._followers.follow(books, instrument.number, packed_trades=request.packed) as feed:
-            sequence = await self._start(books, feed, after)
+        async with self._followers.follow(self._followers.books, instrument.number) as feed:
+            sequence = await self._start(self._followers.books, feed, after)
             await send(pb.TradesResponse(sequence=sequence))
             while not self._has_seen_all(instrument, sequence):
                 if not await self._followers.news(feed, sequence):

@@ -54,7 +54,6 @@ class Followers:
         self.accounts = AccountFeeds(exchange.engine, exchange.history, exchange.history.most_bytes)
         self._count = 0
         self._counts: Counter[str] = Counter()
-        self._of_packed_trades = 0
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
@@ -102,19 +101,14 @@ class Followers:
             )
 
     @asynccontextmanager
-    async def follow(self, feeds: Feeds, number: int, *, packed_trades: bool = False) -> AsyncIterator[Feed]:
-        """The feed of an instrument or account, as it is now; BusyError if there are too many followers.
-
-        ``packed_trades`` tells that the work for this follower counts in ``trades_share``.
-        """
+    async def follow(self, feeds: Feeds, number: int) -> AsyncIterator[Feed]:
+        """The feed of an instrument or account, as it is now; BusyError if there are too many followers."""
         async with self.counted():
             self._start()
             feed = await self.when_current(feeds, lambda: feeds.follow(number))
-            self._of_packed_trades += packed_trades
             try:
                 yield feed
             finally:
-                self._of_packed_trades -= packed_trades
                 feeds.leave(feed)
                 if not feed.followers:
                     self._news.pop(feed, None)
@@ -259,9 +253,5 @@ class Followers:
 
     def _all_wait(self) -> bool:
         """Whether there is no time for any of the followers now."""
-        shares = (
-            (self.books.has_followers, self.share),
-            (self.accounts.has_followers, self._traders_share),
-            (self._of_packed_trades > 0, self.trades_share),
-        )
-        return all(share.is_used_up for has_followers, share in shares if has_followers)
+        shares = ((self.books, self.share), (self.accounts, self._traders_share))
+        return all(share.is_used_up for feeds, share in shares if feeds.has_followers)
