@@ -28,6 +28,8 @@ KILLS = (Lane("processes", (FaultKind.KILL,), (2.0, 4.0), (0.5, 1.0)),)
 RESTART = (Lane("processes", (FaultKind.KILL_ALL,), (0.0, 0.0), (0.0, 0.0)),)
 #: All faults, one soon after the other.
 ALL = tuple(replace(lane, pause_s=(0.5, 2.0), hold_s=(0.2, 1.5)) for lane in LANES)
+#: The tests ask for 100 writes, and a run may count more answers than its report has writes.
+ANSWERS = 200
 NODE = Path(__file__).with_name("faulty_node.py")
 
 
@@ -44,10 +46,10 @@ class FaultyEngine(EngineChoice):
 def options(rule: str, engine: EngineName, seed: int, folder: Path) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
     if engine == EngineName.HASHICORP:
-        least = Least(faults=2, answers=100, books=1)
+        least = Least(faults=2, answers=ANSWERS, books=1)
         return Options(0, seed, 3, 4, 60, (EngineChoice(engine),), folder, lanes=KILLS, least=least)
     if not rule:
-        least = Least(faults=12, answers=100, books=2)
+        least = Least(faults=12, answers=ANSWERS, books=2)
         return Options(0, seed, 3, 8, 100, (EngineChoice(engine),), folder, lanes=ALL, least=least)
     broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), folder, lanes=FEARED, recovery_s=10, catch_up_s=0)
     if rule == "orders outlast their time":
