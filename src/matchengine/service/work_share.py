@@ -17,9 +17,9 @@ TRADERS_SHARE: Final = 0.5
 #: The same for packed trades.  They have a share of their own, so that they do not wait behind books and reports.
 TRADES_SHARE: Final = 0.15
 LEAST_SHARE: Final = 0.005
-#: What it takes to send a message, and each of its bytes.
+#: What it takes to send a message, and each of its bytes, with the work of gRPC and of the system.
 _SEND_S: Final = 0.0001
-_BYTE_S: Final = 1e-9
+_BYTE_S: Final = 3e-9
 #: So many seconds of work need not wait.
 AT_ONCE_S: Final = 0.02
 #: A node is busy if its event loop runs for more than this part of the time, or if processors are scarce: if the loop
