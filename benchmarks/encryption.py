@@ -1,7 +1,8 @@
 """What TLS costs: a recorded flow through two clusters, one with certificates and one without, in turn.
 
 The flow is cut into short pieces, and each goes through both clusters at once after the other.  So both see the same
-orders, and about the same load of the machine.
+orders, and about the same load of the machine.  Two equal clusters differ by some percent for as long as they run, so
+there are several pairs of them.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from matchengine.security.identity import AccessRole, Identity
 PIECE = 249
 #: The first pieces warm up both clusters.
 WARM_UP = 2
-PASSES = 8
+PASSES = 3
+PAIRS = 4
 
 
 async def main(data: Path) -> None:
@@ -33,13 +35,17 @@ async def main(data: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         certificates = Path(folder) / "certificates"
         _certify(certificates)
-        async with (
-            running_cluster() as plain,
-            running_cluster(certificates=certificates) as encrypted,
-            ExchangeClient(plain.addresses) as without,
-            ExchangeClient(encrypted.addresses, tls=encrypted.tls) as with_tls,
-        ):
-            _show(await _measure(commands, ((plain, without), (encrypted, with_tls))))
+        _show([piece for _ in range(PAIRS) for piece in await _measure_new_pair(commands, certificates)])
+
+
+async def _measure_new_pair(commands: bytes, certificates: Path) -> list[list[tuple[float, float]]]:
+    async with (
+        running_cluster() as plain,
+        running_cluster(certificates=certificates) as encrypted,
+        ExchangeClient(plain.addresses) as without,
+        ExchangeClient(encrypted.addresses, tls=encrypted.tls) as with_tls,
+    ):
+        return await _measure(commands, ((plain, without), (encrypted, with_tls)))
 
 
 def _certify(folder: Path) -> None:

@@ -1,7 +1,8 @@
 """This version beside another checkout (``--older``), in process and through three nodes.
 
 Each version has a process with its own client and nodes.  They take short pieces of the same flow in turn, so both see
-about the same load of the machine.
+about the same load of the machine.  Two equal clusters differ by some percent for as long as they run, so each round
+has new ones.
 """
 
 from __future__ import annotations
@@ -35,9 +36,10 @@ def main(data: Path, older: Path | None, rounds: int) -> None:
     for name, way, commands, passes in (
         ("normal, in process", "process", normal, 1),
         ("generated, in process", "process", generated, 2),
-        ("normal, three nodes", "nodes", normal, rounds),
+        ("normal, three nodes", "nodes", normal, 2),
     ):
-        print(f"{name}: {summary(measure((older.resolve(), ROOT), way, commands, passes))}", flush=True)
+        rates = [pair for _ in range(rounds) for pair in measure((older.resolve(), ROOT), way, commands, passes)]
+        print(f"{name}: {summary(rates)}", flush=True)
 
 
 def measure(checkouts: tuple[Path, Path], way: str, commands: bytes, passes: int) -> list[list[float]]:

@@ -2,6 +2,9 @@
 
 Pieces of a recorded flow go through two clusters in turn, of which one has the gateway.  Trades are sent in rounds, so
 after each piece the clients get time for the rest of them.  That counts as processor time.
+
+Except in the first case, the nodes and their trader have half of the processors, and the gateway and its clients the
+other half.  So the figures show what the nodes pay, and not that the clients need processors as well.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ import statistics
 import sys
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from enum import StrEnum
 from pathlib import Path
 
@@ -34,9 +37,11 @@ from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: So many pages, and as many other clients.
 CLIENTS = 100
-#: Much of the work for a short piece is done after it.  The whole flow is four times what the nodes remember, so it
-#: shows lasting load, with more noise.
-PIECE_BYTES = 100 * BATCH * COMMAND.size
+#: For the cases in which nothing is read.  The others take the whole flow, which is four times what the nodes remember:
+#: much of the work for a short piece would be done after it.
+PIECE_BYTES = 250 * BATCH * COMMAND.size
+#: So many passes fill the buffers between the nodes and a gateway that hangs.
+FILLING_PASSES = 5
 PASS = 2
 #: Of one case.  The clients answer no pings, so the gateway would drop them after 40 s.
 SECONDS = 24.0
@@ -48,12 +53,10 @@ LOOK_S = 0.02
 class Case(StrEnum):
     """What is measured; processes hang by SIGSTOP."""
 
-    READING = "all clients read, short pieces"
-    LASTING = "all clients read"
-    LEFTOVER = "all clients read, and get only leftover time, as does the gateway"
-    #: The nodes do the same for them as for hundreds, whose bytes are not copied on this machine then.
-    TWO_CLIENTS = "one page and one other client read"
-    HUNG_CLIENTS = "all clients hang"
+    SHARED = "all clients read, on the processors of the nodes"
+    READING = "all clients read"
+    #: A gateway follows its markets for their candles in any case, so the other cluster has one as well.
+    HUNG_CLIENTS = "all clients hang, beside a gateway whose clients have left"
     HUNG_GATEWAY = "the gateway hangs"
 
 
@@ -128,39 +131,58 @@ class ReadMarket(Market):
 
 
 async def _measure(case: Case, commands: bytes) -> None:
-    count = 1 if case is Case.TWO_CLIENTS else CLIENTS
     async with (
         running_cluster() as plain,
         running_cluster() as cluster,
         ExchangeClient(plain.addresses) as plain_client,
         ExchangeClient(cluster.addresses) as client,
         _gateway(cluster) as (gateway, address),
-        _clients(address, await list_pass(client, PASS), count) as clients,
+        _clients(address, await list_pass(client, PASS)) as clients,
+        contextlib.AsyncExitStack() as stack,
     ):
-        await list_pass(plain_client, PASS)
+        symbol, web = await list_pass(plain_client, PASS), [gateway.pid, clients.pid]
+        if case is Case.HUNG_CLIENTS:
+            left, its_address = await stack.enter_async_context(_gateway(plain))
+            async with _clients(its_address, symbol):
+                web.append(left.pid)
         alone = Market(plain, plain_client)
-        is_read = case not in (Case.HUNG_CLIENTS, Case.HUNG_GATEWAY)
+        is_read = case in (Case.SHARED, Case.READING)
         followed = ReadMarket(cluster, client, clients) if is_read else Market(cluster, client)
+        exchange = [os.getpid(), *alone.pids["nodes"], *followed.pids["nodes"]]
         followed.pids |= {"gateway": [gateway.pid], "clients": [clients.pid]}
         clients.send_signal(signal.SIGSTOP)
         if case is Case.HUNG_GATEWAY:
             gateway.freeze()
-        if case is Case.LEFTOVER:
-            _leave_leftovers(gateway.pid, clients.pid)
-        is_lasting = is_read and case is not Case.READING
-        await _in_turn(commands, len(commands) if is_lasting else PIECE_BYTES, (alone, followed))
+            for _ in range(FILLING_PASSES):
+                await send_listed_pass(client, commands, PASS)
+        with contextlib.nullcontext() if case is Case.SHARED else _apart(exchange, web):
+            await _in_turn(commands, len(commands) if is_read else PIECE_BYTES, (alone, followed))
         clients.send_signal(signal.SIGCONT)
         if case is Case.HUNG_CLIENTS:
             await asyncio.sleep(PATIENCE_S)
         _show(case, alone, followed, await _got(clients), await _trades(cluster))
 
 
-def _leave_leftovers(*pids: int) -> None:
-    """Let all threads of processes run only when a processor has nothing else to do."""
+@contextlib.contextmanager
+def _apart(exchange: Sequence[int], web: Sequence[int]) -> Iterator[None]:
+    """Give the processes of each side half of the processors, as on two machines."""
+    processors = sorted(os.sched_getaffinity(0))
+    half = len(processors) // 2
+    if not half:
+        raise SystemExit("web: this needs two processors")
+    _confine(exchange, processors[half:])
+    _confine(web, processors[:half])
+    try:
+        yield
+    finally:
+        _confine(exchange, processors)  # this process is among them, and starts those of the next case
+
+
+def _confine(pids: Sequence[int], processors: Sequence[int]) -> None:
     for pid in pids:
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with contextlib.suppress(ProcessLookupError):
-                os.sched_setscheduler(int(thread.name), os.SCHED_IDLE, os.sched_param(0))
+                os.sched_setaffinity(int(thread.name), processors)
 
 
 async def _in_turn(commands: bytes, piece_bytes: int, markets: Sequence[Market]) -> None:
@@ -213,9 +235,9 @@ async def _gateway(cluster: LocalCluster) -> AsyncIterator[tuple[ChildProcess, s
 
 
 @contextlib.asynccontextmanager
-async def _clients(address: str, symbol: str, count: int) -> AsyncIterator[asyncio.subprocess.Process]:
+async def _clients(address: str, symbol: str) -> AsyncIterator[asyncio.subprocess.Process]:
     """All clients, which follow one market, in a process of their own."""
-    command = [sys.executable, "-m", "benchmarks.web_clients", address, symbol, str(count)]
+    command = [sys.executable, "-m", "benchmarks.web_clients", address, symbol, str(CLIENTS)]
     pipe = asyncio.subprocess.PIPE
     clients = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)
     try:
