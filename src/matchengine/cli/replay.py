@@ -10,6 +10,7 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
+from matchengine.client.session import WINDOW
 from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
 from matchengine.kernel_build import require_fresh
@@ -30,7 +31,7 @@ def replay(
     reports: Path | None = None,
     json: Annotated[bool, Parameter(negative="")] = False,
     work_dir: Path | None = None,
-    window: Whole = 32,
+    window: Whole = WINDOW,
     engine: ClusterEngine = ClusterEngine.MATCHENGINE,
 ) -> int:
     """Replay a recording of order flow and check the fills.

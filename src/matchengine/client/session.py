@@ -35,7 +35,8 @@ A_co = TypeVar("A_co", covariant=True)
 NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
 
 TIMEOUT_S: Final = 10.0
-WINDOW: Final = 32
+#: As many requests as a node reads ahead on a stream.  With half as many, large batches leave it idle at times.
+WINDOW: Final = 64
 
 
 class ClientAnswer(Protocol):

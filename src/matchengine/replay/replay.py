@@ -10,6 +10,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.client.session import WINDOW
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.errors import InputError
@@ -40,7 +41,7 @@ class ReplayOptions(msgspec.Struct, frozen=True):
     expect_sha256: str | None = None
     reports: Path | None = None
     work_dir: Path | None = None
-    window: int = 32
+    window: int = WINDOW
     engine: ClusterEngine = ClusterEngine.MATCHENGINE
 
     def __post_init__(self) -> None:
