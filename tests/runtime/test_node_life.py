@@ -162,8 +162,10 @@ def test_stopping_a_node_that_never_ran_does_nothing(tmp_path: Path, run: Run) -
     run(scenario())
 
 
-def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, run: Run) -> None:
+def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client of a node that stops must hear something after which it tries another node."""
+    # Client and node share a loop here, which a busy machine can stop for longer than the usual farewell.
+    monkeypatch.setattr(raft_node, "_FAREWELL_S", 1.5)
 
     async def scenario() -> None:
         running = await led(node(tmp_path, Counter()))

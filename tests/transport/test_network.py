@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import threading
 from contextlib import suppress
 
 import grpc
@@ -384,6 +385,7 @@ async def test_refused_snapshot_is_read_to_its_end(world):
 async def test_sender_that_breaks_off_is_told_to_the_core_and_leaves_nothing(world):
     errors = asyncio.Queue()
     aborted = asyncio.Event()
+    has_begun = threading.Event()
 
     class Sink:
         def write(self, chunk):
@@ -395,12 +397,18 @@ async def test_sender_that_breaks_off_is_told_to_the_core_and_leaves_nothing(wor
     def handler(call, request):
         call.receive_snapshot(request.snapshot, errors.put_nowait)
 
+    def create_sink(_meta):
+        has_begun.set()
+        return Sink()
+
     def broken():
         yield bytes(1000)
+        # A call that ends before the receiver has read its first message would never reach the core.
+        assert has_begun.wait(10)
         raise OSError("the disk is gone")
 
     async with world() as w:
-        peer = await w.serve(handler, create_sink=lambda meta: Sink())
+        peer = await w.serve(handler, create_sink=create_sink)
         w.outgoing[7] = (5000, broken())
         assert await w.send(peer, offer(5000)) == "unanswered"
         assert await errors.get()
