@@ -31,6 +31,7 @@ _LAYERS = {
     "client": ("/matchengine/client/",),
     "gRPC and event loop": ("/grpc/", "/uvloop/", "asyncio"),
     "protobuf": ("/google/",),
+    "compression": ("/matchengine/compression.py",),
     "service and edge": ("/matchengine/service/", "/matchengine/edge/"),
     "sessions": ("/matchengine/sessions/",),
     "Raft core and replica": (

@@ -21,8 +21,10 @@ from matchengine.state_machine import Leveled, StateMachine
 SESSION_RULES: Final = 1
 #: One entry may carry the commands of several sessions.
 GATHERED_COMMANDS: Final = 2
+#: A large command may be compressed.
+COMPRESSED_COMMANDS: Final = 3
 #: The highest library level that this program can execute.
-NEWEST_LIBRARY_LEVEL: Final = 2
+NEWEST_LIBRARY_LEVEL: Final = 3
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MOST_DIGITS: Final = 5

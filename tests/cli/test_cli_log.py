@@ -23,6 +23,7 @@ from matchengine.sessions import (
     close_envelope,
     command_envelope,
     commands_envelope,
+    compressed_envelope,
     end_named_envelope,
     end_session_envelope,
     expire_envelope,
@@ -60,6 +61,9 @@ TEXTS = {
     ),
     command_envelope(SECRET, 3, 2, pack_grants("alice", [(7, 7), (10, 19)], is_grant=False)): (
         "command 3 of a session: accounts 7 10-19 revoked from trader alice"
+    ),
+    compressed_envelope(SessionCommand(SECRET, 5, 4, b"a" * 30)): (
+        f"command 5 of a session, compressed: 30 bytes: {'a' * 30}"
     ),
     open_envelope("desk", SECRET): "session opened for 'desk'",
     keep_alive_envelope(SECRET): "session kept alive",

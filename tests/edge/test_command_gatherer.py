@@ -19,6 +19,7 @@ from matchengine.raft.types import MAX_ENTRY_BYTES, Entry
 from matchengine.sessions import (
     COMMAND_ROW,
     ENVELOPE,
+    EnvelopeKind,
     SessionCommand,
     SessionMachine,
     SessionStatus,
@@ -54,9 +55,7 @@ class Node:
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
         #: What the gatherer has put off until the end of the turn.
         self.soon: list[Callable[[], None]] = []
-        self.gatherer = CommandGatherer(
-            self.propose, lambda: self.machine.takes_gathered_commands, self.soon.append, limits
-        )
+        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.levels.library, self.soon.append, limits)
         self.apply(raise_levels_envelope(Levels(1, 0)))
         for session in range(1, 301):
             self.apply(open_envelope(f"{session % 2}", session))
@@ -182,6 +181,15 @@ def test_large_commands_go_at_once_however_many_are_under_way():
     envelopes = [node.send(1, sequence, LARGE) for sequence in range(1, 33)]
     assert node.proposed == envelopes
     assert node.send(2, 1) == node.proposed[-1], "they do not count for small ones"
+
+
+def test_large_commands_are_compressed_from_level_3_on():
+    node = Node(level=3)
+    node.send(1, 1, LARGE)
+    node.send(2, 1, LARGE[1:])
+    assert [data[1] for data in node.proposed] == [EnvelopeKind.COMPRESSED_COMMAND, EnvelopeKind.COMMAND]
+    node.commit()
+    assert decode_answer(node.told[1, 1].result).payload == LARGE
 
 
 def test_a_large_command_does_not_overtake_a_small_one_of_its_session():

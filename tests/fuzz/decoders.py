@@ -15,6 +15,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import bundled_requests
 import fix_stream
 import msgspec
 import web_requests
@@ -31,7 +32,7 @@ from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.levels import GATHERED_COMMANDS, Levels
+from matchengine.levels import NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.raft.configuration import decode_configuration, encode_configuration
 from matchengine.raft.messages import (
     AppendEntries,
@@ -58,6 +59,7 @@ from matchengine.sessions import (
     close_envelope,
     command_envelope,
     commands_envelope,
+    compressed_envelope,
     decode_answer,
     end_named_envelope,
     end_session_envelope,
@@ -341,7 +343,7 @@ def _session_snapshot(data: bytes) -> None:
 
 
 def _session_entry(data: bytes) -> None:
-    for machine in (_busy_sessions(), _bounded_sessions(), _bounded_sessions(GATHERED_COMMANDS)):
+    for machine in (_busy_sessions(), _bounded_sessions(), _bounded_sessions(NEWEST_LIBRARY_LEVEL)):
         _take_entry(machine, data)
 
 
@@ -702,6 +704,7 @@ DECODERS: dict[str, Decoder] = {
             open_envelope("a name"),
             command_envelope(1, 3, 2, b"C"),
             command_envelope(1, 2, 0, b"B"),
+            compressed_envelope(SessionCommand(1, 3, 2, b"a command " * 9)),
             close_envelope(2),
             keep_alive_envelope(1),
             expire_envelope(1),
@@ -729,6 +732,7 @@ DECODERS: dict[str, Decoder] = {
         ),
     ),
     "typed commands": Decoder(_typed_commands, (DecodeError, InvalidArgumentError), (_TYPED.SerializeToString(),)),
+    "bundle": Decoder(bundled_requests.run, bundled_requests.ALLOWED, (bundled_requests.seed(_TYPED),)),
     "instrument": Decoder(_instrument, (InvalidArgumentError,), (b"NEW\n0.005\n100",)),
     "configuration": Decoder(
         _configuration,

@@ -21,6 +21,7 @@ from fleet import Fleet, VersionedNode
 from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
+from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange_machine import ExchangeStateMachine
 from matchengine.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
@@ -79,6 +80,18 @@ async def commands_share_entries(_cluster, channel):
     indexes = {response.index async for response in OrderEntryStub(channel).Stream(iter(requests))}
     await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
     return len(indexes) < PROBES
+
+
+async def large_commands_are_compressed(cluster, _channel):
+    """Before, the leader's log has the bytes of the batch."""
+    unknown = 2**62 + max(status.last_index for status in await cluster.statuses())
+    cancels = COMMAND.pack(ord("F"), 0, 0, 0, 0, 9, 0, 0, unknown, 0, 0) * PROBES
+    async with ExchangeClient(cluster.addresses) as client:
+        for _ in range(2):
+            response = await client.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, PROBES) + cancels)
+            assert len(response.packed) == ANSWER_HEADER.size + PROBES * REPORT.size
+    segments = (cluster.folder / (await cluster.leader()).id).rglob("*.log")
+    return not any(cancels in path.read_bytes() for path in segments)
 
 
 async def accounts_are_followed(_cluster, channel):
@@ -202,6 +215,7 @@ FEATURES = [
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
     Feature("sessions are closed by name", Levels(1, 0), sessions_are_closed_by_name),
     Feature("commands share entries", Levels(2, 0), commands_share_entries),
+    Feature("large commands are compressed", Levels(3, 0), large_commands_are_compressed),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature("phases begin", Levels(0, 2), phases_begin),

@@ -6,7 +6,7 @@ from planting import F, Planted, around, edited, like, several, steady
 from plants import execute_again_at_once
 
 from matchengine.edge.command_gatherer import CommandGatherer, GatheringLimits
-from matchengine.levels import GATHERED_COMMANDS
+from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.sessions import SessionLimits
 from matchengine.sessions.gathered_execution import GatheredExecution
 from matchengine.sessions.machine import SessionMachine
@@ -15,6 +15,7 @@ from matchengine.testing.simulator.timeline import MS
 #: Clients send much at once, and commands have to wait for an entry.
 gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(entries=1), burst=40)
 slow = like(gathering, disk_latency=(20 * MS, 250 * MS))
+compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GatheringLimits(large_bytes=200))
 
 GATHERED = (
     # --- the entry ---
@@ -53,6 +54,15 @@ GATHERED = (
             edited(CommandGatherer.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
             habits=like(gathering, gathering=GatheringLimits(entries=1, large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
-            edited(CommandGatherer.propose, {"not self._may_gather()": "False"}), (),
+            edited(CommandGatherer.propose, {"level < GATHERED_COMMANDS": "False"}), (),
             habits=like(gathering, library_levels=())),
+    # --- compressed commands ---
+    Planted("commands are compressed before the feature level allows it", "", "progress",
+            edited(CommandGatherer.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),
+            habits=like(compressing, library_levels=(GATHERED_COMMANDS,))),
+    Planted("compressed commands acknowledge nothing", "", "held answers",
+            edited(SessionMachine._compressed, {
+                "self._command(entry, command)":
+                "self._command(entry, msgspec.structs.replace(command, acknowledged=0))"}),
+            (F.SUCCESSION,), habits=compressing),
 )  # fmt: skip

@@ -22,7 +22,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import CommandType, Side
 from matchengine.raft.configuration import decode_configuration
 from matchengine.raft.types import Entry, EntryType, Suffrage
-from matchengine.sessions.envelopes import ENVELOPE, LAST_ENTRY, LEVELS_VERSION, EnvelopeKind
+from matchengine.sessions.envelopes import ENVELOPE, LAST_ENTRY, LEVELS_VERSION, EnvelopeKind, decode_compressed
 from matchengine.sessions.gathered import decode_commands
 
 _SHOWN_BYTES: Final = 60
@@ -57,6 +57,8 @@ def _envelope_text(data: bytes) -> str:
     match kind:
         case EnvelopeKind.COMMAND:
             return f"command {sequence} of a session: {_command_text(payload)}"
+        case EnvelopeKind.COMPRESSED_COMMAND if command := decode_compressed(data):
+            return f"command {sequence} of a session, compressed: {_command_text(command.payload)}"
         case EnvelopeKind.COMMANDS:
             commands = decode_commands(data) or []
             return f"{len(commands)} commands of sessions: {'; '.join(_command_text(c.payload) for c in commands)}"

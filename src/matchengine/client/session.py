@@ -15,6 +15,7 @@ from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar
 
 import grpc
 
+from matchengine.bundles import BundledStream, BundleError
 from matchengine.client.channel_pool import Channels, TlsPath
 from matchengine.client.command_queue import LoneCommand, MovedError
 from matchengine.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
@@ -356,7 +357,8 @@ class _Stream(Generic[C, A]):
 
     def __init__(self, session: ClientSession[C, A], calls: Calls, leader: str) -> None:
         self._session = session
-        self._stream = session.wire.open(calls.channels.get(leader))
+        self._call = session.wire.open(calls.channels.get(leader))
+        self._stream = BundledStream(self._call, calls.spawn, is_client=True)
         self._more = asyncio.Event()
         self._tasks = (calls.spawn(self._write_all()), calls.spawn(self._read_all()))
         session.conversing(on=True)
@@ -368,7 +370,8 @@ class _Stream(Generic[C, A]):
         self._session.conversing(on=False)
         for task in self._tasks:
             task.cancel()
-        self._stream.cancel()
+        self._stream.close()
+        self._call.cancel()
 
     async def _write_all(self) -> None:
         session, commands = self._session, self._session.driver.commands
@@ -401,6 +404,8 @@ class _Stream(Generic[C, A]):
             driver.failed(self, CallFailure("the stream has ended"))
         except grpc.aio.AioRpcError as error:
             driver.failed(self, failure(error))
+        except BundleError as error:
+            driver.failed(self, CallFailure(str(error)))
 
 
 class SessionClient(Generic[C, A]):

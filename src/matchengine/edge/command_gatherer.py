@@ -3,7 +3,7 @@
 While fewer than two entries with small commands are under way, commands go at the end of the turn in which they came.
 The engine would not have begun with them earlier, so a client that sends one after the other is not delayed.  Otherwise
 commands wait, and go together as soon as one of the entries is done or they fill an entry.  A large command always goes
-out at once, in an entry of its own.
+out at once, in an entry of its own, and compressed.
 
 Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands wait only for the
 end of the turn or of an entry, which sends them, also when leadership is lost or the node stops: the engine then
@@ -19,6 +19,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from matchengine.engine import Done, Failure, Outcome, refusal_error
+from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.raft.proposals import RefusalReason
 from matchengine.raft.types import MAX_ENTRY_BYTES
 from matchengine.sessions import (
@@ -26,6 +27,7 @@ from matchengine.sessions import (
     ENVELOPE,
     SessionCommand,
     commands_envelope,
+    compressed_envelope,
     split_answers,
 )
 
@@ -53,13 +55,13 @@ GATHERING: Final = GatheringLimits()
 
 
 class CommandGatherer:
-    """All session commands of a node pass through one gatherer; ``may_gather()`` tells if they may share entries."""
+    """All session commands of a node pass through one gatherer; ``level()`` is the library level in force."""
 
     def __init__(
-        self, propose: Propose, may_gather: Callable[[], bool], soon: Soon, limits: GatheringLimits = GATHERING
+        self, propose: Propose, level: Callable[[], int], soon: Soon, limits: GatheringLimits = GATHERING
     ) -> None:
         self._propose = propose
-        self._may_gather = may_gather
+        self._level = level
         self._soon = soon
         self._limits = limits
         #: Entries with small commands that have no outcome yet, and the commands without one, waiting ones included.
@@ -79,10 +81,12 @@ class CommandGatherer:
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
-        if len(command.payload) >= self._limits.large_bytes or not self._may_gather():
+        level = self._level()
+        if len(command.payload) >= self._limits.large_bytes or level < GATHERED_COMMANDS:
             if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
-            self._propose(command.envelope(), done)
+            # Always here, also if the client has sent a block: all versions of LZ4 agree only on well-formed ones.
+            self._propose(compressed_envelope(command) if level >= COMPRESSED_COMMANDS else command.envelope(), done)
         elif self._unanswered >= self._limits.commands:
             done(Failure(refusal_error(RefusalReason.BUSY)))
         else:

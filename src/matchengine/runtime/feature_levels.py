@@ -110,10 +110,10 @@ class FeatureLevels:
         return machine.newest_levels if isinstance(machine, SessionMachine) else None
 
     @property
-    def has_gathered_commands(self) -> bool:
-        """Whether one entry may carry the commands of several sessions."""
+    def library_level(self) -> int:
+        """The library level in force; 0 for a machine without sessions."""
         machine = self._node.machine
-        return isinstance(machine, SessionMachine) and machine.takes_gathered_commands
+        return machine.levels.library if isinstance(machine, SessionMachine) else 0
 
     # --- the founder -----------------------------------------------------------------------
 

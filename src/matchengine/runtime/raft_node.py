@@ -104,7 +104,7 @@ class RaftNode:
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.has_gathered_commands, self._soon)
+        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, self._soon)
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)

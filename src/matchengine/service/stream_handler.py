@@ -9,7 +9,9 @@ from typing import Generic, TypeVar
 import grpc
 from google.protobuf.message import DecodeError
 
+from matchengine.bundles import BundledStream, BundleError
 from matchengine.edge.contracts import CommandRequest, Commands, StreamTransport
+from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.edge.request_stream import RequestStream
 from matchengine.engine import Outcome
 from matchengine.errors import MatchEngineError
@@ -25,16 +27,31 @@ R = TypeVar("R")
 
 async def answer_stream(commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R]) -> None:
     """Answer all requests of a stream; its first failure becomes the status of the call."""
+    memory, turns = REQUEST_MEMORY.get() or RequestMemory(), TURNS.get()
+    bundled = BundledStream(context, asyncio.create_task, is_client=False, memory=memory)
+    transport: StreamTransport[R] = bundled
+    if turns is not None:
+        commands = transport = _InTurn(commands, bundled, turns)
     try:
-        memory, turns = REQUEST_MEMORY.get() or RequestMemory(), TURNS.get()
-        transport: StreamTransport[R] = context
-        if turns is not None:
-            commands = transport = _InTurn(commands, context, turns)
-        await _run(RequestStream(commands, transport, grpc.aio.EOF, asyncio.Event, memory))
+        failure = await _failure_of(RequestStream(commands, transport, grpc.aio.EOF, asyncio.Event, memory))
+        await bundled.flush()
+    finally:
+        bundled.close()
+    if failure is not None:
+        await abort(context, failure)
+
+
+async def _failure_of(stream: RequestStream[Q, R]) -> MatchEngineError | None:
+    """Run the stream to its end."""
+    try:
+        await _run(stream)
     except MatchEngineError as error:
-        await abort(context, error)
+        return error
     except DecodeError:
-        await abort(context, unparsable())
+        return unparsable()
+    except BundleError as error:
+        return InvalidArgumentError(str(error))
+    return None
 
 
 class _InTurn(Generic[Q, R]):
@@ -43,16 +60,16 @@ class _InTurn(Generic[Q, R]):
     An answer waits as well if more are to come.  They would otherwise be made together, as they were committed.
     """
 
-    def __init__(self, commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R], turns: FairTurns) -> None:
+    def __init__(self, commands: Commands[Q, R], transport: StreamTransport[R], turns: FairTurns) -> None:
         self.propose = commands.propose
         self._commands = commands
-        self._context = context
+        self._transport = transport
         self._turns = turns
         self._client = CLIENT.get()
         self._unanswered = 0
 
     async def read(self) -> Q:
-        request = await self._context.read()
+        request: Q = await self._transport.read()
         self._unanswered += 1
         if not self._turns.ask(self._client):
             await self._turns.wait_in_line(self._client)
@@ -60,7 +77,7 @@ class _InTurn(Generic[Q, R]):
 
     def write(self, response: R) -> Awaitable[None]:
         self._turns.answer(self._client)
-        return self._context.write(response)
+        return self._transport.write(response)
 
     async def whole(self, request: Q, outcome: Outcome, limit: int) -> R:
         self._unanswered -= 1

@@ -18,6 +18,7 @@ operator: its ``sequence`` is the number of a session, or 0, and then its payloa
 At level 0 both are MALFORMED.  EXPIRE belongs to level 0 and closes nothing from level 1 on.
 
 COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`matchengine.sessions.gathered`.
+COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`matchengine.compression`.
 
 RAISE_LEVELS is the only envelope of version 2, so that a program from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
@@ -35,6 +36,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.answers import Answer, behind, chunks_of
+from matchengine.compression import compress, decompress
 from matchengine.levels import Levels
 from matchengine.raft.types import MAX_ENTRY_BYTES
 
@@ -68,6 +70,7 @@ class EnvelopeKind(IntEnum):
     EXPIRE_SESSIONS = 7
     END_SESSIONS = 8
     COMMANDS = 9
+    COMPRESSED_COMMAND = 10
 
 
 class SessionStatus(IntEnum):
@@ -129,6 +132,24 @@ def open_envelope(client_name: str = "", session_id: int = 0) -> bytes:
 def command_envelope(session_id: int, sequence: int, acknowledged: int, payload: bytes) -> bytes:
     """The entry that carries one command of a session."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.COMMAND, 0, session_id, sequence, acknowledged) + payload
+
+
+def compressed_envelope(command: SessionCommand) -> bytes:
+    """The entry that carries one command, compressed if that saves an eighth; from library level 3 on."""
+    block = compress(command.payload)
+    if len(block) > len(command.payload) * 7 // 8:
+        return command.envelope()
+    numbers = command.session_id, command.sequence, command.acknowledged
+    return ENVELOPE.pack(VERSION, EnvelopeKind.COMPRESSED_COMMAND, 0, *numbers) + block
+
+
+def decode_compressed(data: bytes) -> SessionCommand | None:
+    """The command in an entry of the kind COMPRESSED_COMMAND; None if its payload is not the block of a command."""
+    _, _, _, session_id, sequence, acknowledged = ENVELOPE.unpack_from(data)
+    try:
+        return SessionCommand(session_id, sequence, acknowledged, decompress(data[ENVELOPE.size :], MAX_COMMAND_BYTES))
+    except ValueError:
+        return None
 
 
 def close_envelope(session_id: int) -> bytes:

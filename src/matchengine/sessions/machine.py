@@ -9,7 +9,7 @@ import msgspec
 
 from matchengine.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
 from matchengine.errors import NewerVersionError
-from matchengine.levels import GATHERED_COMMANDS, MAX_LEVEL, SESSION_RULES, Levels, newest_levels
+from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, MAX_LEVEL, SESSION_RULES, Levels, newest_levels
 from matchengine.raft.types import Entry
 from matchengine.security.identity import owner_of
 from matchengine.sessions.bounded import BoundedTable, Ending
@@ -24,6 +24,7 @@ from matchengine.sessions.envelopes import (
     LastEntry,
     SessionCommand,
     SessionStatus,
+    decode_compressed,
     encode_answer,
 )
 from matchengine.sessions.gathered import decode_commands
@@ -130,11 +131,6 @@ class SessionMachine:
         """Whether the rules of library level 1 are in force."""
         return self.levels.library >= SESSION_RULES
 
-    @property
-    def takes_gathered_commands(self) -> bool:
-        """Whether one entry may carry the commands of several sessions: from library level 2 on."""
-        return self.levels.library >= GATHERED_COMMANDS
-
     def last_entries(self) -> list[LastEntry]:
         """Every open session with its last entry; empty below library level 1, which does not record it."""
         return list(self._table.last_entries()) if isinstance(self._table, BoundedTable) else []
@@ -208,18 +204,24 @@ class SessionMachine:
             return encode_answer(SessionStatus.MALFORMED)
         if kind == EnvelopeKind.COMMAND:
             return self._command(entry, SessionCommand(session_id, sequence, acknowledged, data[ENVELOPE.size :]))
-        if kind == EnvelopeKind.COMMANDS and self.takes_gathered_commands:
+        if kind == EnvelopeKind.COMMANDS and self.levels.library >= GATHERED_COMMANDS:
             return self._gathered(entry)
+        if kind == EnvelopeKind.COMPRESSED_COMMAND and self.levels.library >= COMPRESSED_COMMANDS:
+            return self._compressed(entry)
+        return self._manage(kind, session_id, sequence, data[ENVELOPE.size :], entry.index)
+
+    def _manage(self, kind: int, session_id: int, sequence: int, payload: bytes, index: int) -> Answer:
+        """The answer to an entry that has no command."""
         if kind == EnvelopeKind.OPEN:
-            return self._open(session_id, data[ENVELOPE.size :], entry.index)
+            return self._open(session_id, payload, index)
         if kind == EnvelopeKind.KEEP_ALIVE:
-            return encode_answer(self._table.keep_alive(session_id, entry.index))
+            return encode_answer(self._table.keep_alive(session_id, index))
         if kind == EnvelopeKind.CLOSE:
             return encode_answer(self._table.close(session_id))
         if kind == EnvelopeKind.EXPIRE:
             return self._expire(sequence)
         if isinstance(self._table, BoundedTable):
-            return _bounded(self._table, kind, sequence, data[ENVELOPE.size :], entry.index)
+            return _bounded(self._table, kind, sequence, payload, index)
         return encode_answer(SessionStatus.MALFORMED)
 
     def _raise_levels(self, index: int, kind: int, library: int, machine: int) -> Answer:
@@ -257,6 +259,10 @@ class SessionMachine:
         if commands is None:
             return encode_answer(SessionStatus.MALFORMED)
         return GatheredExecution(entry.index, commands, lambda command, place: self._command(entry, command, place))
+
+    def _compressed(self, entry: Entry) -> Answer | Execution:
+        command = decode_compressed(entry.data)
+        return encode_answer(SessionStatus.MALFORMED) if command is None else self._command(entry, command)
 
     def _command(self, entry: Entry, command: SessionCommand, place: int = 0) -> Answer | Execution:
         """Begin one command of ``entry``, or answer it at once."""

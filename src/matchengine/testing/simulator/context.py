@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Final
 
 from matchengine.edge.command_gatherer import GATHERING, GatheringLimits
-from matchengine.levels import GATHERED_COMMANDS, SESSION_RULES
+from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
 from matchengine.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replica.snapshot_policy import SnapshotPolicy
 from matchengine.sessions import SessionLimits
@@ -24,7 +24,15 @@ _SIZES: Final = (1, 2, 3, 3, 3, 3, 4, 5)
 _GROWN: Final = 0.3
 _SLEEPS: Final = 0.25
 #: Most clusters get as far as to gather commands; some do so under the sessions of level 0, others after a while at 1.
-_LEVELS: Final = ((), (SESSION_RULES,), *((GATHERED_COMMANDS,),) * 3, *((SESSION_RULES, GATHERED_COMMANDS),) * 2)
+_LEVELS: Final = (
+    (),
+    (SESSION_RULES,),
+    (GATHERED_COMMANDS,),
+    (COMPRESSED_COMMANDS,),
+    (COMPRESSED_COMMANDS,),
+    (SESSION_RULES, GATHERED_COMMANDS),
+    (GATHERED_COMMANDS, COMPRESSED_COMMANDS),
+)
 #: In some clusters most commands are large, or few fill an entry.
 _GATHERINGS: Final = (
     GATHERING,
@@ -111,7 +119,7 @@ class Context:
         #: The library levels to which an operator raises the cluster, one after the other.
         self.library_levels = chance.choice(_LEVELS)
         self.gathering = chance.choice(_GATHERINGS)
-        if GATHERED_COMMANDS in self.library_levels and chance.happens(0.5):
+        if max(self.library_levels, default=0) >= GATHERED_COMMANDS and chance.happens(0.5):
             self.burst = _LONG_BURST  # so much at once that commands have to wait for others
 
     def stream(self, *names: object) -> Chance:

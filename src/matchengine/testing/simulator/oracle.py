@@ -8,6 +8,8 @@ from itertools import accumulate, pairwise
 from struct import Struct
 from typing import Final, NamedTuple
 
+import lz4.block
+
 from matchengine.raft.types import Entry, Index
 from matchengine.sessions import SessionMachine
 from matchengine.state_machine import StateMachine
@@ -19,6 +21,7 @@ _ENVELOPE: Final = Struct("<xBxxQQQ")
 _ROW: Final = Struct("<Q8xQI")
 _COMMAND: Final = 2
 _COMMANDS: Final = 9
+_COMPRESSED_COMMAND: Final = 10
 #: Of an answer: its header, the status that says that the entry was executed, and the size of a command's answer.
 _ANSWER_BYTES: Final = 12
 _OK: Final = 1
@@ -108,6 +111,8 @@ def commands_in(data: bytes) -> list[Sent]:
     kind, session, count, acknowledged = _ENVELOPE.unpack_from(data)
     if kind == _COMMAND:
         return [Sent(session, acknowledged, data[_ENVELOPE.size :])]
+    if kind == _COMPRESSED_COMMAND:
+        return [Sent(session, acknowledged, lz4.block.decompress(data[_ENVELOPE.size :]))]
     if kind != _COMMANDS:
         return []
     end = _ENVELOPE.size + count * _ROW.size

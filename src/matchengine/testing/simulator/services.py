@@ -86,7 +86,7 @@ class _WatchedGatherer(CommandGatherer):
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
-        super().__init__(self._propose_entry, lambda: sessions.takes_gathered_commands, process.before_pump, limits)
+        super().__init__(self._propose_entry, lambda: sessions.levels.library, process.before_pump, limits)
         self._process = process
         self.under_way = 0
 
