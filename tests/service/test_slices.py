@@ -164,7 +164,7 @@ class SlowReader:
     """The context of a stream with three requests, which takes responses when the test lets it."""
 
     def __init__(self):
-        self.requests = [SimpleNamespace(slices=True, number=n, ByteSize=lambda: 1) for n in range(3)]
+        self.requests = [exchange_pb2.SubmitRequest(slices=True, sequence=n) for n in range(3)]
         self.written = []
         self.more = asyncio.Semaphore(0)
 
@@ -192,7 +192,7 @@ class Counting:
     async def slices(self, request, _outcome):
         for part in range(3):
             self.made += 1
-            yield request.number, part
+            yield request.sequence, part
 
 
 async def test_no_slice_is_made_before_the_one_before_it_was_taken():
