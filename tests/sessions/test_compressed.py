@@ -73,6 +73,12 @@ def test_a_command_that_does_not_shrink_stays_as_it_is():
     assert compressed_envelope(command) == command.envelope()
 
 
+def test_a_command_that_is_too_large_stays_as_it_is():
+    """The engine then refuses it.  Its block would get into the log, and be malformed there."""
+    command = SessionCommand(1, 1, 0, bytes(MAX_COMMAND_BYTES + 1))
+    assert compressed_envelope(command) == command.envelope()
+
+
 def test_below_level_3_the_entry_is_malformed():
     log = GatheringLog()
     assert log.put(entry_with(log.open(), compress(LARGE))).status is SessionStatus.MALFORMED
