@@ -6,12 +6,11 @@ shrink to a quarter, in less time than it takes to send and store the other thre
 
 from __future__ import annotations
 
-from struct import Struct
 from typing import Final
 
 import lz4.block
 
-_SIZE: Final = Struct("<I")
+_SIZE_BYTES: Final = 4
 
 
 def compress(data: bytes) -> bytes:
@@ -20,11 +19,16 @@ def compress(data: bytes) -> bytes:
     return block
 
 
+def stated_size(block: bytes) -> int:
+    """The size that a block states for its data; only the first bytes are read, and nothing is checked."""
+    return int.from_bytes(block[:_SIZE_BYTES], "little")
+
+
 def decompress(block: bytes, most: int) -> bytes:
     """The data in a block; raises ValueError if it is not a block, or if it has more than ``most`` bytes."""
-    if len(block) < _SIZE.size:
-        raise ValueError(f"{len(block)} bytes are fewer than the {_SIZE.size} of a block's size")
-    (size,) = _SIZE.unpack_from(block)
+    if len(block) < _SIZE_BYTES:
+        raise ValueError(f"{len(block)} bytes are fewer than the {_SIZE_BYTES} of a block's size")
+    size = stated_size(block)
     if size > most:
         raise ValueError(f"a block of {size} bytes is above the limit of {most}")
     try:

@@ -85,6 +85,15 @@ def finish(execution: Execution) -> tuple[bytes, ...]:
 
 
 @runtime_checkable
+class Expanding(Protocol):
+    """An interruptible machine whose entries may be compressed, so that their size does not tell their work."""
+
+    def expanded_size(self, entry: Entry) -> int:
+        """The bytes of the command in a compressed entry; 0 for any other entry."""
+        ...
+
+
+@runtime_checkable
 class Leveled(Protocol):
     """A state machine whose commands differ between versions of its program.
 

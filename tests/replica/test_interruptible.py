@@ -10,11 +10,21 @@ from world import Result, World
 
 from matchengine.engine import Settle
 from matchengine.errors import BusyError, StoppedError
+from matchengine.levels import COMPRESSED_COMMANDS, Levels
+from matchengine.raft.log import APPLY_BYTES, APPLY_ENTRIES
 from matchengine.raft.types import Configuration, Entry, EntryType, SnapshotMeta
 from matchengine.replica import applier
 from matchengine.replica.applier import Applier
 from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.sessions import SessionMachine, command_envelope, decode_answer, open_envelope
+from matchengine.sessions import (
+    SessionCommand,
+    SessionMachine,
+    command_envelope,
+    compressed_envelope,
+    decode_answer,
+    open_envelope,
+    raise_levels_envelope,
+)
 from matchengine.testing.memory_stores import MemorySnapshots
 
 
@@ -57,7 +67,7 @@ class Steps:
 class Room:
     """A machine room whose owner comes back when the test says so, and whose worker works when it says so."""
 
-    def __init__(self, on_due: Callable[[], None] | None = None, **policy: int) -> None:
+    def __init__(self, on_due: Callable[[], None] | None = None, *, has_sessions: bool = False, **policy: int) -> None:
         self.machine = Stepper()
         self.asked = 0
         self.applied: list[tuple[int, list[Any]]] = []
@@ -67,7 +77,7 @@ class Room:
         self.work: list[tuple[Callable[[], Any], Settle[Any]]] = []
         self.written: list[tuple[Callable[[], Any], Settle[Any]]] = []
         self.room = Applier(
-            self.machine,
+            SessionMachine(self.machine) if has_sessions else self.machine,
             None,
             worker=self,
             snapshots=self.snapshots,
@@ -131,6 +141,19 @@ def test_commands_that_do_much_together_give_the_thread_back_between_them(monkey
     assert room.applied == [(2, [b"a", b"ab"])]
     room.turns()
     assert room.applied[1:] == [(3, [b"abc"]), (4, [b"abcd"])]
+
+
+def test_compressed_commands_hold_the_thread_no_longer_than_they_would_without_compression():
+    """The core bounds a batch by the bytes of its entries, which is far too many commands if they shrink well."""
+    room, command = Room(has_sessions=True), b"x" * (APPLY_BYTES // 5)
+    room.put(1, raise_levels_envelope(Levels(COMPRESSED_COMMANDS, 0)), open_envelope("", 7))
+    entries = [compressed_envelope(SessionCommand(7, n + 1, n, command)) for n in range(APPLY_ENTRIES)]
+    assert sum(map(len, entries)) < APPLY_BYTES
+    room.put(3, *entries)
+    assert room.machine.begun == 5
+    room.turns()
+    assert [len(results) for _, results in room.applied[1:]] == [5] * 12 + [4]
+    assert room.machine.text == b"x" * APPLY_ENTRIES
 
 
 def test_a_long_command_gives_the_thread_back_after_every_step():

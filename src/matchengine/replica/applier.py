@@ -18,11 +18,12 @@ from matchengine.answers import Answer
 from matchengine.engine import Done, Failure, Outcome, Settle
 from matchengine.errors import BusyError, NothingNewError, RefusedError
 from matchengine.raft.configuration import decode_configuration
+from matchengine.raft.log import APPLY_BYTES
 from matchengine.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
 from matchengine.replica.contracts import Worker
 from matchengine.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replica.waiting_reads import WaitingReads
-from matchengine.state_machine import Execution, Interruptible, StateMachine, answers_of
+from matchengine.state_machine import Execution, Expanding, Interruptible, StateMachine, answers_of
 from matchengine.storage.contracts import SnapshotStore
 
 OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
@@ -32,6 +33,8 @@ _NOT_COMMANDS: Final = b""
 #: Entries are executed together until their answers have so many bytes, which takes some milliseconds: each of them may
 #: do as much as fits into one step.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
+#: A byte of an expanded command counts as so many of them, because the core's bound on a batch sees only its block.
+_EXPANDED_WEIGHT: Final = _ANSWER_BYTES // APPLY_BYTES
 
 
 class _Begun(NamedTuple):
@@ -73,6 +76,7 @@ class Applier:
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
+        self._expanded_size = machine.expanded_size if isinstance(machine, Expanding) else lambda _: 0
         self._worker = worker
         self._snapshots = snapshots
         self._policy = policy
@@ -195,7 +199,7 @@ class Applier:
                     break
                 execution = None
                 results.append(chunks[0] if len(chunks) == 1 else chunks)
-                room -= sum(map(len, chunks))
+                room -= sum(map(len, chunks)) + _EXPANDED_WEIGHT * self._expanded_size(entry)
                 if room <= 0:
                     is_paused = True
                     break

@@ -36,7 +36,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.answers import Answer, behind, chunks_of
-from matchengine.compression import compress, decompress
+from matchengine.compression import compress, decompress, stated_size
 from matchengine.levels import Levels
 from matchengine.raft.types import MAX_ENTRY_BYTES
 
@@ -92,6 +92,7 @@ class SessionStatus(IntEnum):
 
 #: For the way of every command.  In Python 3.11 a member of an enum is slow to look up, and slower to find by number.
 SESSION_OK: Final = SessionStatus.OK
+_COMPRESSED_START: Final = bytes((VERSION, EnvelopeKind.COMPRESSED_COMMAND))
 _STATUSES: Final = {status.value: status for status in SessionStatus}
 
 
@@ -152,6 +153,11 @@ def decode_compressed(data: bytes) -> SessionCommand | None:
         return SessionCommand(session_id, sequence, acknowledged, decompress(data[ENVELOPE.size :], MAX_COMMAND_BYTES))
     except ValueError:
         return None
+
+
+def expanded_size(data: bytes) -> int:
+    """The size of the command in an entry of the kind COMPRESSED_COMMAND; 0 for any other entry."""
+    return stated_size(data[ENVELOPE.size :]) if data.startswith(_COMPRESSED_START) else 0
 
 
 def close_envelope(session_id: int) -> bytes:

@@ -26,6 +26,7 @@ from matchengine.sessions.envelopes import (
     SessionStatus,
     decode_compressed,
     encode_answer,
+    expanded_size,
 )
 from matchengine.sessions.gathered import decode_commands
 from matchengine.sessions.gathered_execution import GatheredExecution
@@ -163,6 +164,10 @@ class SessionMachine:
         """
         begun = self._begin(entry)
         return _Answered(begun) if isinstance(begun, ANSWER_TYPES) else begun
+
+    def expanded_size(self, entry: Entry) -> int:
+        """See :class:`matchengine.state_machine.Expanding`."""
+        return expanded_size(entry.data)
 
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
