@@ -13,6 +13,7 @@ from matchengine.raft.ready import SoftState
 from matchengine.raft.types import Role
 from matchengine.runtime import measurements
 from matchengine.runtime.measurements import AnswersCheck, MeasuredMachine, Measurements
+from matchengine.state_machine import Expanding
 
 MINUTE = 60 * 10**9
 LOG = [(minute * MINUTE + second, b"%d.%d" % (minute, second)) for minute in range(1, 6) for second in (0, 7, 59)]
@@ -98,3 +99,9 @@ def test_a_restore_is_shown_while_it_lasts():
     measured, seen = Measurements(), []
     MeasuredMachine(SimpleNamespace(restore=lambda _: seen.append(measured.is_restoring)), measured).restore([])
     assert (seen, measured.is_restoring) == ([True], False)
+
+
+def test_a_measured_machine_tells_the_engine_how_large_a_compressed_command_is():
+    machine = MeasuredMachine(SimpleNamespace(expanded_size=len), Measurements())
+    assert isinstance(machine, Expanding)
+    assert machine.expanded_size("entry") == 5

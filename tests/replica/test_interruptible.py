@@ -143,16 +143,16 @@ def test_commands_that_do_much_together_give_the_thread_back_between_them(monkey
     assert room.applied[1:] == [(3, [b"abc"]), (4, [b"abcd"])]
 
 
-def test_compressed_commands_hold_the_thread_no_longer_than_they_would_without_compression():
+def test_compressed_commands_hold_the_thread_for_at_most_a_mebibyte_of_expanded_bytes():
     """The core bounds a batch by the bytes of its entries, which is far too many commands if they shrink well."""
-    room, command = Room(has_sessions=True), b"x" * (APPLY_BYTES // 5)
+    room, command = Room(has_sessions=True), b"x" * (2**20 // 20)
     room.put(1, raise_levels_envelope(Levels(COMPRESSED_COMMANDS, 0)), open_envelope("", 7))
     entries = [compressed_envelope(SessionCommand(7, n + 1, n, command)) for n in range(APPLY_ENTRIES)]
     assert sum(map(len, entries)) < APPLY_BYTES
     room.put(3, *entries)
-    assert room.machine.begun == 5
+    assert room.machine.begun == 20
     room.turns()
-    assert [len(results) for _, results in room.applied[1:]] == [5] * 12 + [4]
+    assert [len(results) for _, results in room.applied[1:]] == [20] * 3 + [4]
     assert room.machine.text == b"x" * APPLY_ENTRIES
 
 

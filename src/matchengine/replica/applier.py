@@ -18,7 +18,6 @@ from matchengine.answers import Answer
 from matchengine.engine import Done, Failure, Outcome, Settle
 from matchengine.errors import BusyError, NothingNewError, RefusedError
 from matchengine.raft.configuration import decode_configuration
-from matchengine.raft.log import APPLY_BYTES
 from matchengine.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
 from matchengine.replica.contracts import Worker
 from matchengine.replica.snapshot_policy import SnapshotPolicy
@@ -34,7 +33,8 @@ _NOT_COMMANDS: Final = b""
 #: do as much as fits into one step.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
 #: A byte of an expanded command counts as so many of them, because the core's bound on a batch sees only its block.
-_EXPANDED_WEIGHT: Final = _ANSWER_BYTES // APPLY_BYTES
+#: That makes 14 full batches of orders.  With 5, bundles and appends are so small that the throughput falls by a tenth.
+_EXPANDED_WEIGHT: Final = 4
 
 
 class _Begun(NamedTuple):

@@ -130,6 +130,10 @@ class MeasuredMachine:
         execution = self._inner.begin(entry)
         return _MeasuredExecution(execution, self._inner.time, self._measurements, perf_counter_ns() - started)
 
+    def expanded_size(self, entry: Entry) -> int:
+        """See :class:`matchengine.state_machine.Expanding`."""
+        return self._inner.expanded_size(entry)
+
     def snapshot(self) -> Iterator[bytes]:
         """See :class:`matchengine.state_machine.StateMachine`."""
         return self._inner.snapshot()

@@ -44,6 +44,10 @@ class Witness(Generic[P]):
         """See :class:`matchengine.state_machine.Interruptible`."""
         return _Witnessed(self._machine.begin(entry), lambda answer: self._applied(entry, answer))
 
+    def expanded_size(self, entry: Entry) -> int:
+        """See :class:`matchengine.state_machine.Expanding`."""
+        return self._machine.expanded_size(entry)
+
     def _applied(self, entry: Entry, answer: bytes) -> None:
         self._listener.applied(self._process, entry, answer)
 
