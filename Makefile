@@ -10,7 +10,10 @@ PYTHON ?= $(shell command -v python3.11 || command -v python3)
 PREFIX ?= $(HOME)/.local
 TESTS ?=
 PARTS ?=
-PYTHONS ?=
+# All other versions in PATH that can compile the kernel. A version manager also has commands for those that it does not run.
+PYTHONS ?= $(shell for python in $$(compgen -c python3. | grep -xE 'python3\.(1[1-9]|[2-9][0-9])' | sort -u); do \
+	[[ $$python != "python$$($(BIN)/python -c 'import sysconfig; print(sysconfig.get_python_version())')" ]] \
+	&& $$python -c 'import sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null && echo $$python || true; done)
 # Many tests wait for elections and starting processes, so six workers use two cores fully.
 WORKERS ?= 6
 FUZZ_SECONDS ?= 60
@@ -183,7 +186,8 @@ wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with
 	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .
 	MATCHENGINE_COMPILE=copy $(BIN)/python -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .
 	for python in $(PYTHONS); do \
-		MATCHENGINE_COMPILE=1 $(BIN)/python -m pip --python "$$python" wheel $(PIP_FLAGS) --no-deps --wheel-dir dist .; \
+		MATCHENGINE_COMPILE=1 $(BIN)/python -m pip --python "$$(command -v "$$python")" wheel $(PIP_FLAGS) \
+			--no-deps --wheel-dir dist .; \
 	done
 	$(BIN)/python tests/house/try_packages.py dist/*
 

@@ -1,7 +1,7 @@
 """Install packages in fresh environments, and use them there: ``make wheel`` does this with what it has built.
 
 Orders are traded on a node of each.  For the compiled wheel, the programs of docs/library.md run as well, and type
-checkers read them.
+checkers read them.  The plain wheel is also run by pipx.
 
 python tests/house/try_packages.py PACKAGE...
 """
@@ -66,6 +66,11 @@ def try_package(package: Path) -> str:
         kernel = "compiled" if "-cp" in package.name else "plain Python"
         assert f"(kernel: {kernel}" in version, f"{package.name}: the kernel of {version} is not {kernel}"
         run(commands / "python", "-c", PROGRAM)
+        if package.name.endswith("-any.whl"):
+            run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pipx")
+            environment |= {"PIPX_HOME": f"{folder}/pipx", "PIP_CONSTRAINT": str(ROOT / "constraints.txt")}
+            pipx = (commands / "pipx", "run", "--pip-args=--no-compile", "--spec", f"{package.resolve()}[web]")
+            assert run(*pipx, "matchengine", "--version").strip() == version
         if python_of(package) == f"python{sys.version_info.major}.{sys.version_info.minor}":
             run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
