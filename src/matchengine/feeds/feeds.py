@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Generator, Iterator
 from itertools import starmap
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -185,16 +185,16 @@ class Feeds(ABC):
 
     def _parts_of(self, splitter: RecordSplitter, batch: AppliedBatch) -> Generator[None, None, Parts]:
         """What a batch has for the numbers that ``splitter`` knows; pauses after each large chunk."""
-        counts = Counter[int]()
+        counts: dict[int, int] = {}
         for chunk, start in reports_of(batch):
             for number, count in self._counts(splitter, chunk, start):
-                counts[number] += count
+                counts[number] = counts.get(number, 0) + count
             if len(chunk) > _LARGE:
                 yield
         # Copying thousands of records would cost more than all else here, and followers may never get to read them.  A
         # feed must not keep a batch of which it has only a small part, though.
         size = batch.size
-        if len(counts) == 1 and size <= min(_LARGE, 2 * REPORT.size * counts.total()):
+        if len(counts) == 1 and size <= min(_LARGE, 2 * REPORT.size * sum(counts.values())):
             return {number: (count, batch) for number, count in counts.items()}
         records = defaultdict[int, list[bytes]](list)
         if counts:

@@ -5,7 +5,6 @@ Rules of this file.  An update is never passed on as it is: it names an order, a
 
 from __future__ import annotations
 
-import re
 from collections import OrderedDict
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
@@ -22,7 +21,9 @@ _PIECE_BYTES: Final = 4096 * BOOK_UPDATE.size
 #: What is kept, and what each span counts beside its trades.
 _KEPT_BYTES: Final = 4 * 2**20
 _OVERHEAD: Final = 300
-_TRADES: Final = re.compile(b"[%c%c%c]" % (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN))
+_TRADES: Final = (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN)
+#: For each action, 1 if it is a trade.
+_IS_TRADE: Final = bytes(action in _TRADES for action in range(256))
 #: As a number, which is quicker to compare.
 _CROSSED: Final = int(UpdateAction.CROSSED)
 #: The update has the side of the order that was in the book.  In an auction, both were.
@@ -60,9 +61,9 @@ class RecentTrades:
 def _pack_trades(updates: bytes, span: Span) -> bytes:
     """Those among some updates of a span."""
     size, unpack, pack, index, time = BOOK_UPDATE.size, BOOK_UPDATE.unpack_from, TRADE.pack, span.index, span.time
-    trades = []
     # Few updates are trades, so only these are unpacked.  The action is the first byte of an update.
-    for found in _TRADES.finditer(updates[::size]):
-        action, side, _, _, _, price, quantity, trade_id = unpack(updates, found.start() * size)
+    trades, place, find = [], -1, updates[::size].translate(_IS_TRADE).find
+    while (place := find(1, place + 1)) >= 0:
+        action, side, _, _, _, price, quantity, trade_id = unpack(updates, place * size)
         trades.append(pack(trade_id, price, quantity, index, time, 0 if action == _CROSSED else _TAKERS[side]))
     return b"".join(trades)
