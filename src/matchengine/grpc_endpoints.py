@@ -81,9 +81,17 @@ _SERVER_OPTIONS: Final = (
 )
 
 
-def service_channel(address: str, tls: TlsFolder | None = None) -> grpc.aio.Channel:
-    """A channel to the services of the node at ``address``, for clients and for other nodes."""
-    return _channel(address, _SERVICE_OPTIONS, tls, ANY_NODE)
+def service_channel(
+    address: str, tls: TlsFolder | None = None, max_unread_bytes: int | None = None
+) -> grpc.aio.Channel:
+    """A channel to the services of the node at ``address``, for clients and for other nodes.
+
+    ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
+    """
+    options = dict(_SERVICE_OPTIONS)
+    if max_unread_bytes is not None:
+        options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
+    return _channel(address, tuple(options.items()), tls, ANY_NODE)
 
 
 def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, server_id: str = "") -> grpc.aio.Channel:

@@ -246,9 +246,18 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
     """See :class:`matchengine.ExchangeReader`."""
 
     def __init__(
-        self, addresses: str | Sequence[str], *, account: int = 1, timeout_s: float = TIMEOUT_S, tls: TlsPath = ""
+        self,
+        addresses: str | Sequence[str],
+        *,
+        account: int = 1,
+        timeout_s: float = TIMEOUT_S,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
     ) -> None:
-        super().__init__(exchange.ExchangeReader(addresses, account=account, timeout_s=timeout_s, tls=tls))
+        reader = exchange.ExchangeReader(
+            addresses, account=account, timeout_s=timeout_s, tls=tls, max_unread_bytes=max_unread_bytes
+        )
+        super().__init__(reader)
 
     depth = _blocking(exchange.ExchangeReader.depth)
     order = _blocking(exchange.ExchangeReader.order)

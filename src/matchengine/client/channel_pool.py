@@ -23,9 +23,11 @@ class Channels:
     """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
 
     When the files in the folder have changed, new calls get new channels, which show the new certificate.
+    For ``max_unread_bytes`` see :func:`matchengine.grpc_endpoints.service_channel`.
     """
 
-    def __init__(self, tls: TlsPath = "") -> None:
+    def __init__(self, tls: TlsPath = "", max_unread_bytes: int | None = None) -> None:
+        self._max_unread_bytes = max_unread_bytes
         self._folder = os.fspath(tls)
         self._tls = TlsFolder(tls) if tls else None
         self._credentials = current(self._tls)
@@ -41,7 +43,7 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            channel = self._channels[address] = service_channel(address, self._tls)
+            channel = self._channels[address] = service_channel(address, self._tls, self._max_unread_bytes)
         return channel
 
     def tls_context(self) -> ssl.SSLContext | None:

@@ -35,6 +35,8 @@ Batch: TypeAlias = bytes | Sequence[pb.Command]
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
 MAX_TYPED_BYTES: Final = 2048
+#: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
+GATEWAY_UNREAD_BYTES: Final = 128 * 1024
 
 BUY: Final = pb.SIDE_BUY
 SELL: Final = pb.SIDE_SELL
@@ -119,14 +121,24 @@ class _Responses:
 
 
 class ExchangeReader:
-    """Linearizable reads from all nodes in turn, without a session.  An async context manager."""
+    """Linearizable reads from all nodes in turn, without a session.  An async context manager.
+
+    With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
+    megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
+    """
 
     def __init__(
-        self, addresses: str | Sequence[str], *, account: int = 1, timeout_s: float = TIMEOUT_S, tls: TlsPath = ""
+        self,
+        addresses: str | Sequence[str],
+        *,
+        account: int = 1,
+        timeout_s: float = TIMEOUT_S,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
     ) -> None:
         self.account = account
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls)
+        self._channels = Channels(tls, max_unread_bytes)
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
         self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
 
 from matchengine.bind_errors import bind_failure
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.client.feeds import SharedReports
 from matchengine.errors import RefusedError
 from matchengine.fix.codec import Message
@@ -72,11 +72,12 @@ class FixGateway:
             async with contextlib.AsyncExitStack() as stack:
                 exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
                 log = SessionLog(for_sessions)
-                all_reports = (await stack.enter_async_context(self._reader(1))).shared_reports(
+                # Its one stream has the reports of all clients, which are too many for a small window.
+                all_reports = (await stack.enter_async_context(self._reader(1, None))).shared_reports(
                     lambda: exchange.session.leader
                 )
                 for comp_id, account in self._config.accounts.items():
-                    reader = await stack.enter_async_context(self._reader(account))
+                    reader = await stack.enter_async_context(self._reader(account, GATEWAY_UNREAD_BYTES))
                     self.clients[comp_id] = FixClient(
                         self._config.comp_id, comp_id, exchange, reader, all_reports, log, self._tasks, self.changed
                     )
@@ -85,8 +86,9 @@ class FixGateway:
             # The first error has ended the other tasks.
             raise group.exceptions[0] from None
 
-    def _reader(self, account: int) -> ExchangeReader:
-        return ExchangeReader(self._config.nodes, account=account, timeout_s=_PATIENCE_S, tls=self._config.tls)
+    def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
+        nodes, tls = self._config.nodes, self._config.tls
+        return ExchangeReader(nodes, account=account, timeout_s=_PATIENCE_S, tls=tls, max_unread_bytes=max_unread_bytes)
 
     @contextlib.asynccontextmanager
     async def _exchange(self) -> AsyncIterator[ExchangeClient]:

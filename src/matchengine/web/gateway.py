@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.client.channel_pool import TlsPath
-from matchengine.client.exchange import ExchangeReader
+from matchengine.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.account_feed import AccountFeed
 from matchengine.web.api_errors import BAD_SYMBOL, ApiError
@@ -46,7 +46,7 @@ class WebGateway:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.reader = ExchangeReader(settings.addresses, tls=settings.tls)
+        self.reader = ExchangeReader(settings.addresses, tls=settings.tls, max_unread_bytes=GATEWAY_UNREAD_BYTES)
         self.orders = OrderSession(settings.addresses, settings.tls)
         self.cluster = ClusterWatch(settings.addresses, settings.tls)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
@@ -65,8 +65,8 @@ class WebGateway:
         return BookFeed(self.reader, symbol)
 
     def _account_feed(self, account: int) -> AccountFeed:
-        settings = self.settings
-        return AccountFeed(ExchangeReader(settings.addresses, account=account, tls=settings.tls))
+        addresses, tls = self.settings.addresses, self.settings.tls
+        return AccountFeed(ExchangeReader(addresses, account=account, tls=tls, max_unread_bytes=GATEWAY_UNREAD_BYTES))
 
     async def close(self) -> None:
         """End all feeds, and close all connections to the cluster."""
