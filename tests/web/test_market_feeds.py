@@ -176,3 +176,27 @@ def test_the_best_levels_are_told_before_they_change():
         following.cancel()
 
     asyncio.run(use())
+
+
+def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch):
+    monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
+
+    async def use():
+        feed = TradeFeed(None, MARKET)
+        events = followed(feed, "lastTrades")
+        telling = asyncio.create_task(feed._tell_last())
+        for numbers in (range(1, 20), range(20, 101)):
+            feed._add([trade(number) for number in numbers])
+        await turns()
+        feed._add([])
+        await turns()
+        telling.cancel()
+        assert [[row["id"] for row in event["trades"]] for event in events] == [[], list(range(71, 101))]
+
+    asyncio.run(use())
+
+
+def test_trades_that_come_together_count_for_their_own_seconds():
+    feed = TradeFeed(None, MARKET)
+    feed._add([trade(number, START_MS + ms) for number, ms in enumerate((0, 999, 1000, 3000, 3001, 3999), 1)])
+    assert [candle.trades for candle in feed.candles.latest("1s", START_MS + 3999, 4)] == [2, 1, 0, 3]

@@ -16,6 +16,13 @@ pytestmark = pytest.mark.integration
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync"]  # fmt: skip
 PATIENCE_MS = 120_000
+#: Whether a plot has a point in a colour that the page has now.  Points that are partly transparent have it roughly.
+HAS_COLOUR = """([plot, name]) => {
+  const canvas = document.querySelector(`#${plot} .uplot canvas`);
+  const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
+  const wanted = getComputedStyle(canvas).getPropertyValue(`--${name}`).match(/[0-9]+/g);
+  return data.some((_, at) => at % 4 === 0 && wanted.every((value, part) => Math.abs(data[at + part] - value) < 4));
+}"""
 
 
 def chromium():
@@ -75,12 +82,27 @@ async def trade_by_hand(page, key):
 
 async def see_depth_and_rates(page, client):
     await page.get_by_role("img", name="no bids, 5 offered up to 101.00").wait_for()
-    assert await page.evaluate("depth.getContext('2d').getImageData(0, 0, depth.width, 99).data.some(Boolean)")
+    # There are no candles while those of another length are read.
+    await page.get_by_role("button", name="5m", exact=True).click()
+    for theme in ("light", "dark"):
+        await page.emulate_media(color_scheme=theme)
+        await page.wait_for_function(HAS_COLOUR, arg=["depth", "sell"])
+        await page.wait_for_function(HAS_COLOUR, arg=["chart", "buy"])
     await client.market_order("BTCUSD", BUY, "1", cl_ord_id=8)
     await client.new_order("ACME", SELL, "0", "101.00", cl_ord_id=9)
     await has(page, "#rates tr", "QUANTITY_ZERO")
     totals = await page.locator("#rates td:last-child").all_text_contents()
     assert totals == ["3", "1", "1", "1"], "the order that found nothing to buy is not a reject"
+
+
+async def buy_at_market(page, client):
+    """The new fill comes beside the one from before."""
+    await client.new_order("ACME", SELL, "2", "102.00", cl_ord_id=5)
+    await page.select_option("[name=type]", "MARKET")
+    await page.fill("[name=quantity]", "2")
+    await page.click("#send")
+    for price in ("102.00", "101.00"):
+        await has(page, "#fills tr", price)
 
 
 async def use(folder, path):
@@ -102,6 +124,7 @@ async def use(folder, path):
         victim = await kill_leader(cluster)
         await client.new_order("ACME", BUY, "3", "99.00", cl_ord_id=3)
         await has(page, "#bids tr", "99.00")
+        await buy_at_market(page, client)
         await has(page, "#nodes tr", "does not answer")
         await page.locator("#leaders li").nth(1).wait_for()
         await has(page, "#nodes tr", "✓")

@@ -15,6 +15,7 @@ from starlette.routing import BaseRoute, Route, WebSocketRoute
 from starlette.websockets import WebSocket
 
 from matchengine.web.call import Call
+from matchengine.web.cluster_watch import ClusterStream
 from matchengine.web.connection import Room
 from matchengine.web.gateway import WebGateway
 from matchengine.web.limits import client_at
@@ -75,6 +76,9 @@ def _streams(gateway: WebGateway) -> list[BaseRoute]:
     async def requests(socket: WebSocket) -> None:
         await room.serve(RequestConnection(socket, gateway))
 
+    async def nodes(socket: WebSocket) -> None:
+        await room.serve(ClusterStream(socket, gateway.backlog, gateway.cluster))
+
     return [
         WebSocketRoute("/ws", plain),
         WebSocketRoute("/ws/{names:path}", plain),
@@ -83,6 +87,7 @@ def _streams(gateway: WebGateway) -> list[BaseRoute]:
         WebSocketRoute("/stream/ws/{names:path}", plain),
         WebSocketRoute("/stream", combined),
         WebSocketRoute("/ws-api/v3", requests),
+        WebSocketRoute("/cluster", nodes),
     ]
 
 
@@ -112,18 +117,9 @@ def make_application(gateway: WebGateway) -> Starlette:
         finally:
             await gateway.close()
 
-    async def nodes(client: str) -> dict[str, Any]:
-        # All pages wait for the same look at the nodes, so they take no places of requests.
-        await gateway.limiter.charge(client, 1)
-        return await gateway.cluster.status()
-
-    async def cluster(request: Request) -> Response:
-        status, body = await outcome_of(nodes(client_at(request.client)))
-        return _json(body, status)
-
     methods = [
         Route(f"/api/v3/{operation.path}", _endpoint(gateway, operation), methods=[operation.method])
         for operation in OPERATIONS
     ]
-    routes = [*methods, *_other_markets(), *_streams(gateway), Route("/cluster", cluster), *page_routes()]
+    routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]
     return Starlette(routes=routes, lifespan=lifespan, max_body_size=MAX_BODY_BYTES)

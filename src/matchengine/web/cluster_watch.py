@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import grpc
+from starlette.websockets import WebSocket
 
 from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels, TlsPath
@@ -16,9 +17,12 @@ from matchengine.client.leader_finder import parse_addresses
 from matchengine.client.member_status import ClusterStatus, MemberStatus, look
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
+from matchengine.web.connection import Backlog, WebConnection
+from matchengine.web.frames import StreamEvents
+from matchengine.web.shared_feed import Subscriber
 
-#: The nodes are asked at most this often, however many pages are open.
-_FRESH_S: Final = 0.8
+#: Between two looks at the nodes, however many pages are open.
+_PAUSE_S: Final = 1.0
 #: A hash of a large state holds its node up for a moment, so there are few of them.
 _HASHES_S: Final = 15.0
 _PATIENCE_S: Final = 1.0
@@ -26,33 +30,44 @@ _MOST_LEADERS: Final = 100
 
 
 class ClusterWatch:
-    """Asks the nodes for their status when a page shows it."""
+    """Asks the nodes for their status while it has subscribers, and tells them."""
 
     def __init__(self, addresses: Sequence[str], tls: TlsPath) -> None:
         self._addresses = parse_addresses(addresses)
         self._channels = Channels(tls)
         self._admin = Admin(self._channels)
-        self._lock = asyncio.Lock()
-        self._asked_s = self._hashed_s = float("-inf")
+        self._subscribers: set[Subscriber] = set()
+        self._watching: asyncio.Task[None] | None = None
+        self._hashed_s = float("-inf")
         self._found = ClusterStatus()
         self._hashed = ClusterStatus()
         self._leaders: deque[dict[str, Any]] = deque(maxlen=_MOST_LEADERS)
         self._totals: dict[str, Any] | None = None
-        self._told: dict[str, Any] = {}
 
     async def close(self) -> None:
         """End the connections."""
+        if self._watching is not None:
+            self._watching.cancel()
+            await asyncio.wait([self._watching])
         await self._channels.close()
 
-    async def status(self) -> dict[str, Any]:
-        """The nodes as JSON."""
-        async with self._lock:
-            now_s = time.monotonic()
-            if now_s - self._asked_s > _FRESH_S:
-                await self._ask(with_hashes=now_s - self._hashed_s > _HASHES_S)
-                self._asked_s = time.monotonic()
-                self._told = self._answer()
-        return self._told
+    def subscribe(self, subscriber: Subscriber) -> None:
+        """Tell ``subscriber`` the nodes after each look at them."""
+        self._subscribers.add(subscriber)
+        if self._watching is None or self._watching.done():
+            self._watching = asyncio.create_task(self._watch())
+
+    def unsubscribe(self, subscriber: Subscriber) -> None:
+        """Tell it no more."""
+        self._subscribers.discard(subscriber)
+
+    async def _watch(self) -> None:
+        while self._subscribers:
+            await self._ask(with_hashes=time.monotonic() - self._hashed_s > _HASHES_S)
+            events = StreamEvents([self._answer()])
+            for subscriber in tuple(self._subscribers):
+                subscriber(events)
+            await asyncio.sleep(_PAUSE_S)
 
     async def _ask(self, *, with_hashes: bool) -> None:
         patience_s = _PATIENCE_S if with_hashes else 0.0
@@ -95,3 +110,26 @@ class ClusterWatch:
             "residentBytes": node.resident_bytes,
             "stateHash": self._hashed.hash_at(node.address, self._hashed.common_index),
         }
+
+
+class ClusterStream(WebConnection):
+    """A page that is told the nodes.  That costs far less than a request of each page every second."""
+
+    def __init__(self, socket: WebSocket, backlog: Backlog, watch: ClusterWatch) -> None:
+        super().__init__(socket, backlog)
+        self._watch = watch
+
+    async def _receive(self) -> None:
+        self._watch.subscribe(self._push_events)
+        await super()._receive()
+
+    def _push_events(self, events: StreamEvents) -> None:
+        self.push(events.frames())
+
+    async def received(self, _text: str) -> None:
+        """See :class:`WebConnection`.  A page has nothing to say here."""
+        self.drop()
+
+    def leave(self) -> None:
+        """See :class:`WebConnection`."""
+        self._watch.unsubscribe(self._push_events)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import add
 from typing import Final
 
 import msgspec
@@ -45,6 +46,7 @@ class StreamEvents:
         if frames is None:
             closing = b"}" if opening else b""
             # Thousands of trades have only a few sizes.
-            heads = {size: _head(len(opening) + size + len(closing)) + opening for size in set(map(len, self.texts))}
-            frames = self._frames[opening] = closing.join([*(heads[len(text)] + text for text in self.texts), b""])
+            sizes = list(map(len, self.texts))
+            heads = {size: _head(len(opening) + size + len(closing)) + opening for size in set(sizes)}
+            frames = self._frames[opening] = closing.join([*map(add, map(heads.get, sizes), self.texts), b""])
         return frames

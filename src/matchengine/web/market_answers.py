@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -11,7 +11,7 @@ import msgspec
 from matchengine.typed_records import TradeRow
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.candles import Candle, next_start
-from matchengine.web.numbers import ZERO, amount, milliseconds, plain, ratio, total
+from matchengine.web.numbers import NS_IN_MS, ZERO, amount, milliseconds, plain, ratio, total
 
 #: Price and quantity.
 Pairs = list[tuple[str, str]]
@@ -110,10 +110,19 @@ class TradeEvent(
     is_best: bool = True
 
 
-def trade_event(symbol: str, trade: TradeRow, now_ms: int) -> TradeEvent:
-    """A trade in a stream."""
-    time_ms = milliseconds(trade.exchange_time)
-    return TradeEvent(now_ms, symbol, trade.trade_id, trade.price, trade.quantity, time_ms, buyer_made(trade))
+def trade_events(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> Iterator[TradeEvent]:
+    """Trades in a stream."""
+    buy = pb.SIDE_BUY
+    # Without calls of milliseconds and buyer_made, which would take as long as the rest.
+    return (
+        TradeEvent(now_ms, symbol, t.trade_id, t.price, t.quantity, t.exchange_time // NS_IN_MS, t.taker_side != buy)
+        for t in trades
+    )
+
+
+def last_trades_event(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> dict[str, Any]:
+    """The latest trades as one event."""
+    return {"e": "lastTrades", "E": now_ms, "s": symbol, "trades": [trade_row(trade) for trade in trades]}
 
 
 def aggregate_event(symbol: str, trade: TradeRow, now_ms: int) -> dict[str, Any]:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import time
+from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing
-from itertools import groupby
+from itertools import islice
+from operator import attrgetter
 from typing import Any, Final
 
 from matchengine.client.exchange import ExchangeReader
@@ -22,7 +24,9 @@ from matchengine.web.shared_feed import SharedFeed, Subscriber
 
 #: Trades that are kept for lists of them.
 MOST_TRADES: Final = 10_000
-#: Streams of books have at most one event in this time; what changes meanwhile comes with the next one.
+#: Those in an event of ``lastTrades``.
+_LAST_TRADES: Final = 30
+#: Streams of books and ``lastTrades`` have at most one event in this time; what changes meanwhile comes with the next.
 _PAUSE_S: Final = 0.1
 _TICK_S: Final = 1.0
 _SECOND_NS: Final = 1_000_000_000
@@ -39,10 +43,20 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
+def _by_second(trades: list[TradeRow]) -> Iterator[tuple[int, list[TradeRow]]]:
+    """Each second of the exchange's time, which never goes back, with its trades."""
+    start = 0
+    while start < len(trades):
+        second = trades[start].exchange_time // _SECOND_NS
+        end = bisect_left(trades, (second + 1) * _SECOND_NS, start, key=attrgetter("exchange_time"))
+        yield second, trades[start:end]
+        start = end
+
+
 class TradeFeed(SharedFeed):
     """The latest trades of a market, and its candles.
 
-    Streams: ``trade``, ``aggTrade``, ``ticker``, ``miniTicker``, ``kline_…``.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.
     """
 
     def __init__(self, reader: ExchangeReader, market: Market) -> None:
@@ -52,13 +66,14 @@ class TradeFeed(SharedFeed):
         self.candles = Candles()
         self._reader = reader
         self._told_ms = now_ms()
+        self._news = asyncio.Event()
 
     def __str__(self) -> str:
         return f"feed of trades of {self.market.symbol}"
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
         """See :class:`SharedFeed`."""
-        return [self._tick]
+        return [self._tick, self._tell_last]
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`."""
@@ -72,17 +87,36 @@ class TradeFeed(SharedFeed):
                     self.tell_gap(batch.sequence)
                 # Trades come again if all nodes were lost before the rest of their batch.
                 last_id = self.trades[-1].trade_id if self.trades else 0
-                self._add([trade for trade in batch.trades if trade.trade_id > last_id])
+                self._add(batch.trades[bisect_right(batch.trades, last_id, key=attrgetter("trade_id")) :])
                 if not batch.more:
                     self.advance(batch.sequence)
 
     def _add(self, trades: list[TradeRow]) -> None:
+        if not trades:
+            return
         self.trades.extend(trades)
-        for second, together in groupby(trades, lambda trade: trade.exchange_time // _SECOND_NS):
-            self.candles.add(second * SECOND_MS, candle_of(list(together)))
+        self._news.set()
+        for second, together in _by_second(trades):
+            self.candles.add(second * SECOND_MS, candle_of(together))
         symbol, now = self.market.symbol, now_ms()
-        self.publish_all("trade", (answers.trade_event(symbol, trade, now) for trade in trades))
+        self.publish_all("trade", answers.trade_events(symbol, trades, now))
         self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))
+
+    def subscribe(self, stream: str, subscriber: Subscriber) -> None:
+        """See :class:`SharedFeed`.  The last trades are told at once: the next one may be hours away."""
+        super().subscribe(stream, subscriber)
+        if stream == "lastTrades":
+            subscriber(StreamEvents([self._last_trades()]))
+
+    async def _tell_last(self) -> None:
+        while await self._news.wait():
+            self._news.clear()
+            self.publish("lastTrades", self._last_trades)
+            await asyncio.sleep(_PAUSE_S)
+
+    def _last_trades(self) -> dict[str, Any]:
+        newest_first = list(islice(reversed(self.trades), _LAST_TRADES))
+        return answers.last_trades_event(self.market.symbol, reversed(newest_first), now_ms())
 
     async def _tick(self) -> None:
         while True:

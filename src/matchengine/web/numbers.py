@@ -8,7 +8,7 @@ from typing import Final
 
 #: Enough digits for the product of any price and any quantity, and for sums of them.
 EXACT: Final = Context(prec=60)
-_NS_IN_MS: Final = 1_000_000
+NS_IN_MS: Final = 1_000_000
 
 ZERO: Final = Decimal(0)
 
@@ -42,4 +42,4 @@ def ratio(dividend: Decimal, divisor: Decimal, decimals: int) -> str:
 
 def milliseconds(time_ns: int) -> int:
     """The exchange's time as clients of Binance expect it."""
-    return time_ns // _NS_IN_MS
+    return time_ns // NS_IN_MS

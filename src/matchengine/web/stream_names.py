@@ -26,7 +26,7 @@ class StreamName(NamedTuple):
 
 #: Without the interval between events, which a client may choose for books only.
 _SOURCES: Final = {
-    **dict.fromkeys(("trade", "aggTrade", "ticker", "miniTicker"), Source.TRADES),
+    **dict.fromkeys(("trade", "aggTrade", "lastTrades", "ticker", "miniTicker"), Source.TRADES),
     **{f"kline_{interval}": Source.TRADES for interval in INTERVALS},
     **dict.fromkeys(("depth", "depth5", "depth10", "depth20", "bookTicker"), Source.BOOK),
 }

@@ -38,12 +38,6 @@ class Element {
   closest() {
     return this;
   }
-  getBoundingClientRect() {
-    return { width: 300, height: 200 };
-  }
-  getContext() {
-    return new Proxy({}, { get: () => () => {}, set: () => true });
-  }
   setAttribute() {}
   reset() {}
 }
@@ -105,6 +99,7 @@ Object.assign(globalThis, {
   location: { protocol: "http:", host: "gateway", hash: "" },
   history: { replaceState() {} },
   sessionStorage: storage(),
+  // No element gets a size, so nothing is plotted.
   ResizeObserver: class {
     observe() {}
   },
@@ -115,7 +110,6 @@ Object.assign(globalThis, {
   },
   Option: Element,
   WebSocket: FakeSocket,
-  devicePixelRatio: 1,
   matchMedia: () => new Element(),
   getComputedStyle: () => ({ getPropertyValue: () => "" }),
   requestAnimationFrame: queueMicrotask,

@@ -22,10 +22,9 @@ async function show(market, symbol) {
   return socket;
 }
 
-async function answerAll(bid, ...trades) {
+async function answerAll(bid) {
   await answer("klines", []);
   await answer("depth", depth(5, bid));
-  await answer("trades", trades);
 }
 
 /** Takes the clock from the page during a test; returns a function that lets seconds pass. */
@@ -38,8 +37,8 @@ function clockOf({ mock }) {
 const market = new Market();
 
 test("nothing of a market is shown below the name of another one", async () => {
-  await show(market, "ACME");
-  await answerAll("99.00", trade(1, "98.00"));
+  (await show(market, "ACME")).hear({ data: { e: "lastTrades", trades: [trade(1, "98.00")] } });
+  await answerAll("99.00");
   assert.match(byId("bids").textContent, /^99.00 2/);
   assert.equal(byId("last").textContent, "98.00");
   await show(market, "BTCUSD");
@@ -49,13 +48,12 @@ test("nothing of a market is shown below the name of another one", async () => {
   assert.match(byId("bids").textContent, /^60000 2/);
 });
 
-test("a trade that happens while others are read is the last one", async () => {
+test("the trades are those of the latest event, the newest first", async () => {
   const socket = await show(market, "ACME");
-  await answer("depth", depth(5, "99.00"));
-  await answer("trades", [trade(1, "98.00")]);
-  socket.hear({ data: { e: "trade", t: 2, p: "97.00", q: "1", T: 0, m: true } });
-  await answer("klines", []);
+  socket.hear({ data: { e: "lastTrades", trades: [trade(1, "98.00"), trade(2, "97.00")] } });
+  await answerAll("99.00");
   assert.equal(byId("last").textContent, "97.00");
+  assert.equal(byId("trades").rows.length, 2);
 });
 
 test("the book is that of the latest event, however many levels have gone", async () => {
@@ -130,6 +128,15 @@ test("the page begins whatever its address names, and takes a price only by a cl
   byId("symbol").value = "BTCUSD";
   byId("symbol").onchange();
   assert.equal(price.value, "");
+});
+
+test("a page in the background is not told the nodes", () => {
+  const open = () => sockets.filter(({ address, onmessage }) => address.endsWith("/cluster") && onmessage).length;
+  for (const isHidden of [true, false]) {
+    document.hidden = isHidden;
+    document.onvisibilitychange();
+    assert.equal(open(), isHidden ? 0 : 1);
+  }
 });
 
 test("rates compare the readings of one leader", async () => {

@@ -1,8 +1,7 @@
 // The best levels of the book.  Each event has all of them, so none can be left over from before.
 
-import { painting } from "./canvas.js";
-import { describeDepth, paintDepth } from "./depth.js";
-import { byId, row } from "./dom.js";
+import { Depth } from "./depth.js";
+import { byId, drawing, row } from "./dom.js";
 
 /** Levels of each side in the ladder, and in the curve. */
 const SHOWN = 12;
@@ -18,7 +17,8 @@ export class Book {
     for (const table of Object.values(this.rows)) {
       table.append(...Array.from({ length: SHOWN }, () => row(["\u00a0", "", ""])));
     }
-    this.draw = painting(byId("depth"), (surface) => this.render(surface));
+    this.draw = drawing(() => this.render());
+    this.depth = new Depth(this.draw);
   }
 
   /** Forget the levels, and up to which update they are known. */
@@ -42,11 +42,10 @@ export class Book {
     });
   }
 
-  render(surface) {
+  render() {
     const [bids, asks] = [this.best("bids"), this.best("asks")];
     this.ladder(bids.slice(0, SHOWN), asks.slice(0, SHOWN));
-    paintDepth(surface, bids, asks);
-    byId("depth").setAttribute("aria-label", describeDepth(bids, asks));
+    this.depth.show(bids, asks);
   }
 
   ladder(bids, asks) {

@@ -1,26 +1,25 @@
 // The nodes of the cluster, and who has led it.
 
-import { get } from "./api.js";
+import { Socket } from "./api.js";
 import { byId, row, timeOf } from "./dom.js";
 import { showRates } from "./rates.js";
 
-const PAUSE_MS = 1000;
 const LEADERS = 8;
 
-export async function watchCluster() {
-  for (;;) {
-    try {
-      render(await get("/cluster"));
-    } catch {
-      byId("health").textContent = "The gateway does not answer.";
-      showRates(null);
-    }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-    // A page in the background sends no requests.
-    if (document.hidden) {
-      await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
-    }
-  }
+export function watchCluster() {
+  let socket = null;
+  // The gateway does not ask the nodes for a page in the background.
+  const adapt = () => {
+    socket?.end();
+    socket = document.hidden ? null : new Socket("/cluster", { onMessage: render, onClose: tellSilence });
+  };
+  document.addEventListener("visibilitychange", adapt);
+  adapt();
+}
+
+function tellSilence() {
+  byId("health").textContent = "The gateway does not answer.";
+  showRates(null);
 }
 
 function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {

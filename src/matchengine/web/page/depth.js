@@ -1,45 +1,53 @@
 // The depth curve: how much is bid and offered up to each price.
 
-const HEAD_PX = 18;
-const FOOT_PX = 18;
-/** The last step of each side needs a width. */
-const MARGIN_PX = 8;
+import { byId } from "./dom.js";
+import { Plot, axis, colour, exactly } from "./plot.js";
+import uPlot from "./uplot/uPlot.esm.js";
 
-/** Draw the levels of both sides, which begin with the best one and have totals. */
-export function paintDepth({ context, width, height, colour }, bids, asks) {
-  const levels = [...bids, ...asks].sort((one, other) => one.price - other.price);
-  if (!levels.length) return;
-  const [low, high] = [levels[0].price, levels.at(-1).price];
-  const most = Math.max(...levels.map(({ total }) => total));
-  const x = (price) => MARGIN_PX + (low === high ? 0.5 : (price - low) / (high - low)) * (width - 2 * MARGIN_PX);
-  const y = (total) => height - FOOT_PX - (total / most) * (height - FOOT_PX - HEAD_PX);
-  for (const [side, name, edge] of [[bids, "buy", 0], [asks, "sell", width]]) {
-    context.textAlign = edge ? "right" : "left";
-    context.fillStyle = colour("quiet");
-    context.fillText(edge ? high : low, edge, height - 3);
-    if (!side.length) continue;
-    context.strokeStyle = context.fillStyle = colour(name);
-    context.fillText(side.at(-1).total, edge, y(side.at(-1).total) - 5);
-    stairs(context, side.map(({ price, total }) => [x(price), y(total)]), edge, y(0));
+/** The last step of each side needs a width: this part of all prices. */
+const MARGIN = 0.04;
+const { format: briefly } = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+export class Depth {
+  /** `draw()` has to show the levels again. */
+  constructor(draw) {
+    const options = {
+      padding: [6, 12, 0, 0],
+      cursor: { show: false },
+      series: [{}, stairs("buy", -1), stairs("sell", 1)],
+      scales: { x: { time: false }, y: { range: (_plot, _least, most) => (most ? [0, most] : [null, null]) } },
+      axes: [
+        axis({ size: 22, space: 44, grid: { show: false }, values: exactly }),
+        axis({ size: 44, space: 28, values: (_plot, totals) => totals.map(briefly) }),
+      ],
+    };
+    this.plot = new Plot(byId("depth"), options, draw);
+  }
+
+  /** Show the levels of both sides, which begin with the best one and have totals. */
+  show(bids, asks) {
+    const prices = [...bids, ...asks].map(({ price }) => Number(price));
+    const [low, high] = [Math.min(...prices), Math.max(...prices)];
+    const margin = MARGIN * (high - low) || high / 1000;
+    const [buyers, sellers] = [corners(bids, low - margin).reverse(), corners(asks, high + margin)];
+    this.plot.show(uPlot.join([buyers, sellers].map((side) => [0, 1].map((field) => side.map((at) => at[field])))));
+    byId("depth").setAttribute("aria-label", inWords(bids, asks));
   }
 }
 
-function stairs(context, corners, edge, floor) {
-  context.beginPath();
-  context.moveTo(corners[0][0], floor);
-  corners.forEach(([x, y], place) => {
-    context.lineTo(x, y);
-    context.lineTo(corners[place + 1]?.[0] ?? edge, y);
-  });
-  context.stroke();
-  context.lineTo(edge, floor);
-  context.globalAlpha = 0.16;
-  context.fill();
-  context.globalAlpha = 1;
+function stairs(name, align) {
+  const fill = () => `color-mix(in srgb, ${colour(name)} 16%, transparent)`;
+  return { stroke: () => colour(name), fill, points: { show: false }, paths: uPlot.paths.stepped({ align }) };
 }
 
-/** The curve in words, for a screen reader. */
-export function describeDepth(bids, asks) {
+/** Price and total of each level, and the last total again at the price `edge`. */
+function corners(levels, edge) {
+  if (!levels.length) return [];
+  return [...levels.map(({ price, total }) => [Number(price), total]), [edge, levels.at(-1).total]];
+}
+
+/** For a screen reader. */
+function inWords(bids, asks) {
   const [bid, ask] = [bids.at(-1), asks.at(-1)];
   const buyers = bid ? `${bid.total} bid down to ${bid.price}` : "no bids";
   return `${buyers}, ${ask ? `${ask.total} offered up to ${ask.price}` : "no offers"}`;

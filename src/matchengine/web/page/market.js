@@ -5,7 +5,6 @@ import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, row, timeOf } from "./dom.js";
 
-const TRADES = 30;
 /** Names the request for streams. */
 const SUBSCRIBED = 1;
 const INTERVALS = ["1s", "1m", "5m", "15m", "1h", "1d"];
@@ -15,9 +14,8 @@ export class Market {
     this.book = new Book();
     this.chart = new Chart();
     this.interval = "1m";
-    /** Newest first; null while they are not known.  `latest` are those that this connection has told. */
+    /** Newest first; null while they are not known. */
     this.trades = null;
-    this.latest = [];
     this.draw = drawing(() => this.render());
     for (const interval of INTERVALS) {
       const button = document.createElement("button");
@@ -38,7 +36,7 @@ export class Market {
     this.chart.begin();
     this.chart.draw();
     this.socket?.end();
-    const params = [STREAM, "trade", "ticker", `kline_${interval}`].map((stream) => `${symbol}@${stream}`);
+    const params = [STREAM, "lastTrades", "ticker", `kline_${interval}`].map((stream) => `${symbol}@${stream}`);
     this.socket = new Socket("/stream", {
       onOpen: (socket) => socket.send({ id: SUBSCRIBED, method: "SUBSCRIBE", params }),
       onMessage: ({ id, error, data }) => {
@@ -67,21 +65,15 @@ export class Market {
     const { socket } = this.socket;
     // What an earlier connection has told says nothing about this one: the market may have been made anew.
     this.book.begin();
-    this.latest = [];
     try {
-      const [trades, book, candles] = await Promise.all([
-        get("/api/v3/trades", { symbol, limit: TRADES }),
+      const [book, candles] = await Promise.all([
         get("/api/v3/depth", { symbol, limit: LEVELS }),
         get("/api/v3/klines", { symbol, interval, limit: MOST }),
       ]);
       if (socket !== this.socket.socket) return;
-      const last = trades.at(-1)?.id ?? 0;
-      const known = trades.map((trade) => ({ ...trade, isSell: trade.isBuyerMaker })).reverse();
-      this.trades = [...this.latest.filter(({ id }) => id > last), ...known];
       this.book.take(book);
       this.chart.show(candles);
       tell("live");
-      this.draw();
     } catch (error) {
       // Otherwise the visitor has chosen something else meanwhile, or there is another connection.
       if (socket === this.socket.socket) this.fail(error);
@@ -97,10 +89,8 @@ export class Market {
     if (data.bids) this.book.take(data);
     else if (data.e === "kline") this.chart.take(data.k);
     else if (data.e === "24hrTicker") this.tellDay(data);
-    else if (data.e === "trade") {
-      const trade = { id: data.t, price: data.p, qty: data.q, time: data.T, isSell: data.m };
-      this.latest = [trade, ...this.latest].slice(0, TRADES);
-      this.trades = [trade, ...(this.trades ?? [])].slice(0, TRADES);
+    else if (data.e === "lastTrades") {
+      this.trades = data.trades.reverse();
       this.draw();
     }
   }
@@ -112,8 +102,8 @@ export class Market {
   }
 
   render() {
-    const rows = (this.trades ?? []).map(({ price, qty, time, isSell }) => {
-      return row([[price, isSell ? "sell" : "buy"], qty, [timeOf(time), "quiet"]]);
+    const rows = (this.trades ?? []).map(({ price, qty, time, isBuyerMaker }) => {
+      return row([[price, isBuyerMaker ? "sell" : "buy"], qty, [timeOf(time), "quiet"]]);
     });
     if (this.trades?.length === 0) rows.push(row([["No trades yet.", "quiet"]]));
     byId("trades").replaceChildren(...rows);
