@@ -52,6 +52,14 @@ def test_changed_bytes_are_taken_or_refused(name):
             raise
 
 
+def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
+    decoder, random, left = DECODERS["FIX stream"], Random(0), 2_000_000
+    while left > 0:
+        data = mutated(decoder, random)
+        decoder.check(data)
+        left -= len(data)
+
+
 @pytest.mark.parametrize("name", DECODERS)
 def test_any_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
