@@ -1,23 +1,19 @@
-"""Pages and other WebSocket clients of a gateway, in one process.  They take all bytes, and do not parse them.
-
-Its arguments are the gateway, a symbol, and how many clients there are of each kind.
-For each line on standard input, the process prints what they have got so far, as JSON.
-"""
+"""Pages and other WebSocket clients of a gateway, in one process.  They take all bytes, and do not parse them."""
 
 from __future__ import annotations
 
 import asyncio
-import itertools
-import json
-import sys
 from collections import Counter
+from multiprocessing.connection import Connection
 from typing import cast
 
 from matchengine.cli.loop import run
 
 #: What a page follows of a market, and what a program that wants everything does.
-PAGE = ("depth20@100ms", "trade", "ticker", "kline_1m")
+PAGE = ("depth20@100ms", "lastTrades", "ticker", "kline_1m")
 PROGRAM = ("depth", "trade", "bookTicker")
+#: Each page has a second connection, on which it is told the nodes.
+_NODES = "/cluster"
 
 _UPGRADE = (
     f"Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {'A' * 22}==\r\n"
@@ -25,8 +21,7 @@ _UPGRADE = (
 #: A frame with a request, which is answered when the streams of the address have begun.
 _QUESTION = b'\x81\x9f\0\0\0\0{"method":"LIST_SUBSCRIPTIONS"}'
 _TRADE = b'"e":"trade"'
-#: The end of the frame with which the gateway closes a connection at a gap.
-_GAP = b" has a gap"
+_LOOK_S = 0.02
 _BUFFER = bytearray(256 * 1024)
 
 
@@ -35,8 +30,6 @@ class Drain(asyncio.BufferedProtocol):
 
     def __init__(self, got: Counter[str]) -> None:
         self._got = got
-        self._last = b""
-        self.gap = asyncio.Event()
 
     def get_buffer(self, _sizehint: int) -> bytearray:
         """See :class:`asyncio.BufferedProtocol`."""
@@ -45,14 +38,10 @@ class Drain(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         """See :class:`asyncio.BufferedProtocol`."""
         self._got["bytes"] += nbytes
-        self._last = (self._last + _BUFFER[max(nbytes - len(_GAP), 0) : nbytes])[-len(_GAP) :]
-        if self._last == _GAP:
-            self._got["gaps"] += 1
-            self.gap.set()
 
     def connection_lost(self, _error: Exception | None) -> None:
         """See :class:`asyncio.BaseProtocol`."""
-        self._got["dropped"] += self._last != _GAP
+        self._got["dropped"] += 1
 
 
 class Witness(Drain):
@@ -68,16 +57,13 @@ class Witness(Drain):
         self._tail = data[1 - len(_TRADE) :]
 
 
-def _request(path: str, headers: str = "") -> bytes:
-    return f"GET {path} HTTP/1.1\r\nHost: gateway\r\n{headers}\r\n".encode()
-
-
-async def _follow(host: str, port: int, names: str, drain: Drain) -> asyncio.StreamWriter:
+async def _follow(host: str, port: int, path: str, drain: Drain) -> asyncio.StreamWriter:
     reader, writer = await asyncio.open_connection(host, port, limit=2**24)
-    writer.write(_request(f"/stream?streams={names}", _UPGRADE))
+    writer.write(f"GET {path} HTTP/1.1\r\nHost: gateway\r\n{_UPGRADE}\r\n".encode())
     await reader.readuntil(b"\r\n\r\n")
-    writer.write(_QUESTION)
-    await reader.readuntil(b'"result":["')
+    if path != _NODES:
+        writer.write(_QUESTION)
+        await reader.readuntil(b'"result":["')
     transport = cast("asyncio.Transport", writer.transport)
     # uvloop chooses how to read for a protocol when it begins to read.
     transport.pause_reading()
@@ -86,40 +72,32 @@ async def _follow(host: str, port: int, names: str, drain: Drain) -> asyncio.Str
     return writer
 
 
-async def _follow_after_gaps(host: str, port: int, names: str, drain: Drain, writer: asyncio.StreamWriter) -> None:
-    """Connect again, as pages and programs do: clients that stayed away would cost nothing."""
-    while await drain.gap.wait():
-        drain.gap.clear()
-        writer.close()
-        writer = await _follow(host, port, names, drain)
+async def _until_it_listens(host: str, port: int) -> None:
+    while True:
+        try:
+            _, writer = await asyncio.open_connection(host, port)
+        except ConnectionRefusedError:
+            await asyncio.sleep(_LOOK_S)
+        else:
+            return writer.close()
 
 
-async def _watch_cluster(host: str, port: int, count: int) -> None:
-    """Each page asks for the nodes once a second."""
-    connect = asyncio.get_running_loop().create_connection
-    pages: dict[int, asyncio.Transport] = {}
-    for number in itertools.cycle(range(count)):
-        if number not in pages or pages[number].is_closing():
-            pages[number], _ = await connect(asyncio.Protocol, host, port)
-        pages[number].write(_request("/cluster"))
-        await asyncio.sleep(1 / count)
-
-
-async def _main(address: str, symbol: str, count: str) -> None:
-    host, port = address.split(":")
+async def _serve(host: str, port: int, symbol: str, count: int, asking: Connection) -> None:
     got = Counter[str]()
+    await _until_it_listens(host, port)
     clients = []
-    for number in range(2 * int(count)):
+    for number in range(2 * count):
         names = "/".join(f"{symbol}@{stream}" for stream in (PAGE if number % 2 else PROGRAM))
-        client = (host, int(port), names, Drain(got) if number else Witness(got))
-        clients.append(asyncio.create_task(_follow_after_gaps(*client, await _follow(*client))))
-    watching = asyncio.create_task(_watch_cluster(host, int(port), int(count)))
-    while await asyncio.to_thread(sys.stdin.readline):
-        for failed in filter(asyncio.Task.done, clients):
-            await failed
-        print(json.dumps(got), flush=True)
-    watching.cancel()
+        clients.append(_follow(host, port, f"/stream?streams={names}", Drain(got) if number else Witness(got)))
+    clients += [_follow(host, port, _NODES, Drain(got)) for _ in range(count)]
+    # The first one makes the market known to the gateway.  A writer that is not kept would close its connection.
+    writers = [await clients[0], *await asyncio.gather(*clients[1:])]
+    while writers:
+        await asyncio.to_thread(asking.recv)
+        asking.send(got)
 
 
-if __name__ == "__main__":
-    run(_main(*sys.argv[1:]))
+def main(address: str, symbol: str, count: int, asking: Connection) -> None:
+    """Follow a market with ``count`` clients of each kind, and answer each message with what they have got so far."""
+    host, port = address.split(":")
+    run(_serve(host, int(port), symbol, count, asking))

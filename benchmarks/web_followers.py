@@ -1,260 +1,254 @@
 """What browser pages and WebSocket clients at one web gateway cost the nodes, also if they or the gateway hang.
 
-Pieces of a recorded flow go through two clusters in turn, of which one has the gateway.  Trades are sent in rounds, so
-after each piece the clients get time for the rest of them.  That counts as processor time.
+Two equal clusters differ by a tenth, so there is only one.  The same piece of a recorded flow goes through it again and
+again, for each case in turn.  A gateway and its clients are started before a piece and ended after it.
 
-Except in the first case, the nodes and their trader have half of the processors, and the gateway and its clients the
-other half.  So the figures show what the nodes pay, and not that the clients need processors as well.
+Trades are sent in rounds, so some work for a piece is done after its last answer.  The processor time for that is added
+to the time of the piece.
+
+The speed of a virtual machine can halve from one piece to the next.  The leader serves no feed here, and does nearly
+the same work in each piece, so its processor time tells that speed.  Throughput is compared by the clock, and in units
+of that time.  The second figure is more exact, but lacks what the leader itself pays.  In units of the trader's time it
+has that as well, and is less exact.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
-import json
+import math
+import multiprocessing
 import os
 import signal
 import statistics
-import sys
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
+from multiprocessing.connection import Connection
 from pathlib import Path
+from typing import NamedTuple
 
 import grpc
 
-from benchmarks.cluster import cpu_s, running_cluster
-from benchmarks.flow import BATCH, list_pass, load_normal_closed, send_listed_pass
+from benchmarks import web_clients
+from benchmarks.cluster import running_cluster
+from benchmarks.flow import BATCH, batches_of_pass, list_pass, load_normal, send_batches
+from matchengine.cli.main import main as command_line
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import ChildProcess, free_addresses
+from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import COMMAND
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: So many pages, and as many other clients.
 CLIENTS = 100
-#: For the cases in which nothing is read.  The others take the whole flow, which is four times what the nodes remember:
-#: much of the work for a short piece would be done after it.
-PIECE_BYTES = 250 * BATCH * COMMAND.size
-#: So many passes fill the buffers between the nodes and a gateway that hangs.
-FILLING_PASSES = 5
-PASS = 2
-#: Of one case.  The clients answer no pings, so the gateway would drop them after 40 s.
-SECONDS = 24.0
-#: How long the clients may take for the rest of a piece, and how often they are asked.
+#: Batches of a piece, which are more than the nodes remember, and those before it, with which new connections warm up.
+PIECE = 600
+WARM_UP = 60
+#: How long the work for a piece may go on after it, at least and at most, and how often the clients are asked.
+REST_S = 0.12
 PATIENCE_S = 2.0
 LOOK_S = 0.02
 
+#: It begins the cluster.  The two feeds of a new gateway begin at the other nodes.
+_LEADER = "node1"
+#: A new interpreter would take longer to start than a piece takes.
+_FORKS = multiprocessing.get_context("forkserver")
+_PRELOADED = [__name__, "matchengine.cli.web", "matchengine.web.server", "uvloop"]
+
 
 class Case(StrEnum):
-    """What is measured; processes hang by SIGSTOP."""
+    """What is measured.  Processes hang by SIGSTOP, from the first batch of a piece on."""
 
-    SHARED = "all clients read, on the processors of the nodes"
+    ALONE = "no gateway"
+    #: Shows how exact the method is.
+    ALONE_AGAIN = "no gateway again"
     READING = "all clients read"
-    #: A gateway follows its markets for their candles in any case, so the other cluster has one as well.
-    HUNG_CLIENTS = "all clients hang, beside a gateway whose clients have left"
+    #: A gateway follows its markets for their candles in any case.
+    LEFT = "all clients have left"
+    HUNG_CLIENTS = "all clients hang"
     HUNG_GATEWAY = "the gateway hangs"
 
 
-async def main(data: Path) -> None:
+class Piece(NamedTuple):
+    """How long it took, the processor time of each process, and what the clients have got."""
+
+    took_s: float
+    used_s: dict[str, float]
+    got: Counter[str]
+
+
+class Processors(NamedTuple):
+    """Those of the nodes and their trader, and those of the gateway and its clients."""
+
+    exchange: Sequence[int]
+    web: Sequence[int]
+
+
+async def main(data: Path, rounds: int) -> None:
     """Print for each case the throughput, the processor time, and what the clients have got."""
-    commands = load_normal_closed(data)
-    if commands is not None:
-        for case in Case:
-            await _measure(case, commands)
+    commands = load_normal(data)
+    if commands is None:
+        return
+    every = sorted(os.sched_getaffinity(0))
+    print(f"everything on the same {len(every)} processors")
+    await compare(commands, Processors(every, every), list(Case), rounds)
+    if half := len(every) // 2:
+        print(f"the gateway and its clients on {half} of them, the nodes and their trader on the others")
+        await compare(commands, Processors(every[half:], every[:half]), list(Case), rounds)
+
+
+async def compare(commands: bytes, processors: Processors, cases: Sequence[Case], rounds: int) -> None:
+    """Send a piece for each case in each round, and compare all cases with the first."""
+    _FORKS.set_forkserver_preload(_PRELOADED)
+    pieces: dict[Case, list[Piece]] = {case: [] for case in cases}
+    async with running_cluster() as cluster, ExchangeClient(cluster.addresses) as client:
+        market = Market(cluster, client, commands[: (WARM_UP + PIECE) * BATCH * COMMAND.size], processors)
+        every = os.sched_getaffinity(0)
+        _confine(market.pids.values(), processors.exchange)
+        try:
+            await market.measure(Case.ALONE)  # the nodes take their memory
+            for number in range(rounds):
+                for case in reversed(cases) if number % 2 else cases:
+                    pieces[case].append(await market.measure(case))
+        finally:
+            _confine([os.getpid()], every)
+    for case in cases:
+        _show(case, pieces[case], pieces[cases[0]])
 
 
 class Market:
-    """A cluster; ``rates`` has the messages per second of each piece, and ``used_s`` the processor time of all."""
+    """A cluster through which ``commands`` go, each time for a new instrument."""
 
-    def __init__(self, cluster: LocalCluster, client: ExchangeClient) -> None:
-        self.cluster = cluster
-        self.client = client
-        self.pids = {"nodes": [node.pid for node in cluster.nodes]}
-        self.rates: list[float] = []
-        self.used_s: dict[str, float] = {}
-        self.messages = 0
+    def __init__(self, cluster: LocalCluster, client: ExchangeClient, commands: bytes, processors: Processors) -> None:
+        self.pids = {**{node.id: node.pid for node in cluster.nodes}, "trader": os.getpid()}
+        self._cluster = cluster
+        self._client = client
+        self._commands = commands
+        self._processors = processors
+        self._number = 1
 
-    async def send(self, piece: bytes) -> None:
-        """Send and measure the next piece."""
-        before = {name: cpu_s(pids) for name, pids in self.pids.items()}
-        began = time.perf_counter()
-        messages = await send_listed_pass(self.client, piece, PASS)
-        self.rates.append(messages / (time.perf_counter() - began))
-        self.messages += messages
-        await self._settle()
-        self.used_s = {n: self.used_s.get(n, 0.0) + cpu_s(pids) - before[n] for n, pids in self.pids.items()}
+    async def measure(self, case: Case) -> Piece:
+        """Send a piece, and cancel the orders that it leaves open."""
+        self._number += 1
+        symbol = await list_pass(self._client, self._number)
+        batches = list(batches_of_pass(self._commands, self._number))
+        trades = await self._trades()
+        async with self._followers(case, symbol) as (web, clients):
+            await send_batches(self._client, batches[:WARM_UP])
+            await self._rest(clients, trades)
+            if case in (Case.HUNG_CLIENTS, Case.HUNG_GATEWAY):
+                os.kill(web["clients" if case is Case.HUNG_CLIENTS else "gateway"], signal.SIGSTOP)
+            piece = await self._send(batches[WARM_UP:], web, clients if case is Case.READING else None, trades)
+        self._client.account = self._number
+        await self._client.cancel_all()
+        return piece
 
-    async def _settle(self) -> None:
-        """Wait until the work for a piece is done, so that the other cluster does not pay for it."""
-        await asyncio.sleep(LOOK_S)
+    async def _send(
+        self, batches: list[bytes], web: Mapping[str, int], readers: Connection | None, trades: int
+    ) -> Piece:
+        pids = {**self.pids, **web}
+        before, began = _used_s(pids), time.perf_counter()
+        await send_batches(self._client, batches)
+        took_s, answered = time.perf_counter() - began, _used_s(pids)
+        got = await self._rest(readers, trades)
+        after = _used_s(pids)
+        exchange, others = self._processors
+        late_s = sum(after[name] - answered[name] for name in (pids if exchange == others else self.pids))
+        return Piece(took_s + late_s / len(exchange), {name: after[name] - before[name] for name in pids}, got)
 
-    def __str__(self) -> str:
-        used = ", ".join(f"{name} {1e6 * used_s / self.messages:.2f}" for name, used_s in self.used_s.items())
-        return f"{statistics.median(self.rates):,.0f} messages/s; µs of processor time for each: {used}"
+    async def _rest(self, readers: Connection | None, trades: int) -> Counter[str]:
+        """Wait for the work that is left; ``trades`` were made before the readers began."""
+        end, made = time.monotonic() + PATIENCE_S, await self._trades() - trades
+        await asyncio.sleep(REST_S)
+        if readers is None:
+            return Counter()
+        while (got := await _got(readers))["trades"] < made and time.monotonic() < end:  # noqa: ASYNC110 - no event
+            await asyncio.sleep(LOOK_S)
+        return got + Counter(made=made)
 
+    async def _trades(self) -> int:
+        async with grpc.aio.insecure_channel(self._cluster.addresses[0]) as channel:
+            return int((await MarketDataStub(channel).Totals(TotalsRequest())).trades)
 
-class ReadMarket(Market):
-    """One whose ``readers`` take everything.  They are stopped between its pieces, so that pages ask for nothing."""
+    @contextlib.asynccontextmanager
+    async def _followers(self, case: Case, symbol: str) -> AsyncIterator[tuple[dict[str, int], Connection | None]]:
+        """The processes of a case beside the exchange, and the way to ask its clients."""
+        if case in (Case.ALONE, Case.ALONE_AGAIN):
+            yield {}, None
+            return
+        (address,), (ours, theirs) = free_addresses(1), _FORKS.Pipe()
+        with work_folder(None) as folder, ours, contextlib.ExitStack() as running:
+            command = ["web", "--listen", address, "--log-level", "warning", "--keys", str(folder / "keys")]
+            command += ["--addresses", ",".join(self._cluster.addresses)]
+            # All clients have one address here.
+            command += ["--max-client-connections", "1000", "--max-requests", "4096", "--max-client-weight", "0"]
+            web = {"gateway": running.enter_context(self._process(command_line, command))}
+            with theirs:
+                clients = self._process(web_clients.main, address, symbol, 1 if case is Case.LEFT else CLIENTS, theirs)
+                web["clients"] = running.enter_context(clients)
+            await _got(ours)
+            if case is Case.LEFT:
+                os.kill(web.pop("clients"), signal.SIGKILL)
+            yield web, None if case is Case.LEFT else ours
 
-    def __init__(self, cluster: LocalCluster, client: ExchangeClient, readers: asyncio.subprocess.Process) -> None:
-        super().__init__(cluster, client)
-        self._readers = readers
-        self._trades = self._heard = self._trades_in_time = 0
-        self._waits_s: list[float] = []
-
-    async def send(self, piece: bytes) -> None:
-        """See :class:`Market`."""
-        self._readers.send_signal(signal.SIGCONT)
-        await super().send(piece)
-        self._readers.send_signal(signal.SIGSTOP)
-
-    async def _settle(self) -> None:
-        began = time.monotonic()
-        heard, trades = (await _got(self._readers))["trades"], await _trades(self.cluster)
-        self._trades_in_time += heard - self._heard
-        # Trades that were missing after earlier pieces are not waited for again.
-        while heard - self._heard < trades - self._trades and time.monotonic() < began + PATIENCE_S:
-            await super()._settle()
-            heard = (await _got(self._readers))["trades"]
-        self._heard, self._trades = heard, trades
-        self._waits_s.append(time.monotonic() - began)
-        await super()._settle()
-
-    def __str__(self) -> str:
-        share, wait_ms = self._trades_in_time / self._trades, 1000 * statistics.median(self._waits_s)
-        return f"{super().__str__()}\n  {share:.0%} of trades came during a piece; waited {wait_ms:.0f} ms for more"
-
-
-async def _measure(case: Case, commands: bytes) -> None:
-    async with (
-        running_cluster() as plain,
-        running_cluster() as cluster,
-        ExchangeClient(plain.addresses) as plain_client,
-        ExchangeClient(cluster.addresses) as client,
-        _gateway(cluster) as (gateway, address),
-        _clients(address, await list_pass(client, PASS)) as clients,
-        contextlib.AsyncExitStack() as stack,
-    ):
-        symbol, web = await list_pass(plain_client, PASS), [gateway.pid, clients.pid]
-        if case is Case.HUNG_CLIENTS:
-            left, its_address = await stack.enter_async_context(_gateway(plain))
-            async with _clients(its_address, symbol):
-                web.append(left.pid)
-        alone = Market(plain, plain_client)
-        is_read = case in (Case.SHARED, Case.READING)
-        followed = ReadMarket(cluster, client, clients) if is_read else Market(cluster, client)
-        exchange = [os.getpid(), *alone.pids["nodes"], *followed.pids["nodes"]]
-        followed.pids |= {"gateway": [gateway.pid], "clients": [clients.pid]}
-        clients.send_signal(signal.SIGSTOP)
-        if case is Case.HUNG_GATEWAY:
-            gateway.freeze()
-            for _ in range(FILLING_PASSES):
-                await send_listed_pass(client, commands, PASS)
-        with contextlib.nullcontext() if case is Case.SHARED else _apart(exchange, web):
-            await _in_turn(commands, len(commands) if is_read else PIECE_BYTES, (alone, followed))
-        clients.send_signal(signal.SIGCONT)
-        if case is Case.HUNG_CLIENTS:
-            await asyncio.sleep(PATIENCE_S)
-        _show(case, alone, followed, await _got(clients), await _trades(cluster))
+    @contextlib.contextmanager
+    def _process(self, function: Callable[..., object], *arguments: object) -> Iterator[int]:
+        process = _FORKS.Process(target=function, args=arguments)
+        process.start()
+        try:
+            assert process.pid is not None
+            _confine([process.pid], self._processors.web)
+            yield process.pid
+        finally:
+            process.kill()
+            process.join()
 
 
-@contextlib.contextmanager
-def _apart(exchange: Sequence[int], web: Sequence[int]) -> Iterator[None]:
-    """Give the processes of each side half of the processors, as on two machines."""
-    processors = sorted(os.sched_getaffinity(0))
-    half = len(processors) // 2
-    if not half:
-        raise SystemExit("web: this needs two processors")
-    _confine(exchange, processors[half:])
-    _confine(web, processors[:half])
-    try:
-        yield
-    finally:
-        _confine(exchange, processors)  # this process is among them, and starts those of the next case
-
-
-def _confine(pids: Sequence[int], processors: Sequence[int]) -> None:
+def _confine(pids: Iterable[int], processors: Iterable[int]) -> None:
     for pid in pids:
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with contextlib.suppress(ProcessLookupError):
                 os.sched_setaffinity(int(thread.name), processors)
 
 
-async def _in_turn(commands: bytes, piece_bytes: int, markets: Sequence[Market]) -> None:
-    end = time.monotonic() + SECONDS
-    # The flow leaves no order open, so it can be sent again.
-    for number, start in enumerate(itertools.cycle(range(0, len(commands), piece_bytes))):
-        for market in reversed(markets) if number % 2 else markets:
-            await market.send(commands[start : start + piece_bytes])
-        if number and time.monotonic() > end:
-            break
+def _used_s(pids: Mapping[str, int]) -> dict[str, float]:
+    """The processor time of each process so far.  /proc has it only in steps of 10 ms."""
+    # The number of a process's clock, as clock_getcpuclockid makes it on Linux.
+    return {name: time.clock_gettime(~pid << 3 | 2) for name, pid in pids.items()}
 
 
-def _show(case: Case, alone: Market, followed: Market, got: Counter[str], trades: int) -> None:
-    ratios = [with_clients / without for with_clients, without in zip(followed.rates, alone.rates, strict=True)]
-    low, median, high = statistics.quantiles(ratios, method="inclusive")
+async def _got(clients: Connection) -> Counter[str]:
+    """The bytes, trades and dropped connections of the clients so far."""
+    clients.send(None)
+    got: Counter[str] = await asyncio.to_thread(clients.recv)
+    return got
+
+
+def _ratio(pieces: list[Piece], alone: list[Piece], length: Callable[[Piece], float]) -> str:
+    """The throughput of pieces as a part of that of their neighbours: the geometric mean, and its standard error."""
+    logs = [math.log(length(other) / length(piece)) for piece, other in zip(pieces, alone, strict=True)]
+    ratio = math.exp(statistics.mean(logs))
+    return f"{ratio:.3f} ± {ratio * statistics.stdev(logs) / math.sqrt(len(logs)):.3f}"
+
+
+def _show(case: Case, pieces: list[Piece], alone: list[Piece]) -> None:
+    by_clock = _ratio(pieces, alone, lambda piece: piece.took_s)
+    by_leader = _ratio(pieces, alone, lambda piece: piece.took_s / piece.used_s[_LEADER])
+    by_trader = _ratio(pieces, alone, lambda piece: piece.took_s / piece.used_s["trader"])
+    messages = len(pieces) * PIECE * BATCH
+    used = ", ".join(f"{name} {1e6 * sum(p.used_s[name] for p in pieces) / messages:.2f}" for name in pieces[0].used_s)
     print(
-        f"{case}: {median:.2f} of the throughput (half of {len(ratios)} pieces {low:.2f} to {high:.2f}); "
-        f"in equal processor time of the nodes {alone.used_s['nodes'] / followed.used_s['nodes']:.2f}\n"
-        f"  alone    {alone}\n  followed {followed}\n"
-        f"  delivered {got['bytes'] / 1e6:,.0f} MB, and {got['trades']:,} of {trades:,} trades to the first client; "
-        f"{got['dropped']} clients were dropped, {got['gaps']} connections ended at a gap",
+        f"  {case}: {messages / sum(piece.took_s for piece in pieces):,.0f} messages/s, "
+        f"{by_clock} by the clock, {by_leader} by the leader's time, {by_trader} by the trader's\n"
+        f"    µs of processor time for a message: {used}",
         flush=True,
     )
-
-
-async def _trades(cluster: LocalCluster) -> int:
-    async with grpc.aio.insecure_channel(cluster.addresses[0]) as channel:
-        return int((await MarketDataStub(channel).Totals(TotalsRequest())).trades)
-
-
-@contextlib.asynccontextmanager
-async def _gateway(cluster: LocalCluster) -> AsyncIterator[tuple[ChildProcess, str]]:
-    (address,) = free_addresses(1)
-    with work_folder(None) as folder:
-        command = [sys.executable, "-m", "matchengine.cli.main", "web", "--listen", address]
-        command += ["--addresses", ",".join(cluster.addresses), "--keys", str(folder / "keys")]
-        # All clients have one address here.
-        command += ["--max-client-connections", "1000", "--max-requests", "4096", "--max-client-weight", "0"]
-        gateway = ChildProcess("gateway", command, folder / "web.log")
-
-        async def listens() -> bool:
-            return "listens at" in gateway.last_words()
-
-        gateway.start()
-        try:
-            await cluster.until("the gateway listens", listens)
-            yield gateway, address
-        finally:
-            gateway.kill()
-
-
-@contextlib.asynccontextmanager
-async def _clients(address: str, symbol: str) -> AsyncIterator[asyncio.subprocess.Process]:
-    """All clients, which follow one market, in a process of their own."""
-    command = [sys.executable, "-m", "benchmarks.web_clients", address, symbol, str(CLIENTS)]
-    pipe = asyncio.subprocess.PIPE
-    clients = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)
-    try:
-        await _got(clients)
-        yield clients
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            clients.kill()
-        await clients.communicate()
-
-
-async def _got(clients: asyncio.subprocess.Process) -> Counter[str]:
-    """The bytes, trades and dropped connections of the clients so far."""
-    assert clients.stdin is not None
-    assert clients.stdout is not None
-    clients.stdin.write(b"\n")
-    line = await clients.stdout.readline()
-    if not line:
-        raise SystemExit("the clients have ended")
-    return Counter(json.loads(line))
+    if got := sum((piece.got for piece in pieces), Counter[str]()):
+        print(
+            f"    delivered {got['bytes'] / 1e6:,.0f} MB, and {got['trades']:,} of {got['made']:,} trades to the first "
+            f"client; {got['dropped']} connections were ended"
+        )
