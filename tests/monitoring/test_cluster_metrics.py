@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from functools import partial
+from unittest.mock import Mock
 
 from msgspec.structs import replace
 from prometheus_tools import samples
 
 from matchengine import ExchangeClient
 from matchengine.engines.native import native_engine
+from matchengine.engines.native.measured_network import MeasuredNetwork
+from matchengine.raft.messages import AppendEntries
 from matchengine.raft.progress import Mode
 from matchengine.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.raft.status import PeerStatus
-from matchengine.raft.types import Configuration, Server, Suffrage
+from matchengine.raft.types import Configuration, Entry, Server, Suffrage
 from matchengine.service.metrics import MetricsPage, _failure_tolerance
 from matchengine.sessions.envelopes import open_envelope
 
@@ -67,10 +70,20 @@ def test_sessions_that_expire_are_counted(run, exchange):
 def test_failure_tolerance_counts_the_voters_that_answer(run, exchange):
     async def scenario():
         async with exchange() as node:
-            alone, timing = await node.status(), node.config.timing
+            alone = await node.status()
         members = Configuration((*(Server(name, name) for name in "abc"), Server("d", "d", Suffrage.NONVOTER)))
         for silent, tolerance in (("", 1), ("d", 1), ("b", 0), ("bc", -1)):
-            peers = tuple(PeerStatus(name, 0, 0, Mode.PROBE, 0, 0, 0, 10_000 * (name in silent), 0) for name in "bcd")
-            assert _failure_tolerance(replace(alone, configuration=members, peers=peers), timing) == tolerance
+            # All are silent for longer than the timeout of the profile, which a busy machine widens.
+            peers = tuple(PeerStatus(name, 0, 0, Mode.PROBE, 0, 0, 0, 10_000, 0, name not in silent) for name in "bcd")
+            assert _failure_tolerance(replace(alone, configuration=members, peers=peers)) == tolerance
 
     run(scenario())
+
+
+def test_a_message_that_only_tells_the_commit_index_is_not_timed_as_an_append():
+    """Its answer waits for no sync, and would make the follower's disk look fast."""
+    network = MeasuredNetwork(Mock(send=lambda _to, _request, outcome: outcome.answered(None)))
+    follower = Server("b", "b")
+    for entries in ((), (Entry(2, 1),), ()):
+        network.send(follower, AppendEntries(1, 1, 1, entries, 1), Mock())
+    assert sum(network.traffic(Configuration((follower,)))["b"].appends.counts) == 1

@@ -103,11 +103,26 @@ def test_clients_cannot_hold_the_port_or_keep_the_node_busy(run, exchange, monke
         async with exchange() as node:
             host, _, port = node.config.metrics.rpartition(":")
             silent = [await asyncio.open_connection(host, int(port)) for _ in range(3)]
-            for reader, writer in silent:  # the last at once, the others when their time is up
+            for reader, writer in silent:  # the first at once, the others when their time is up
                 assert await rest_of(reader) == b""
                 writer.close()
             first = await ask(node, b"GET /metrics HTTP/1.1\r\n\r\n")
             assert await ask(node, b"GET /metrics HTTP/1.1\r\n\r\n") == first
+
+    run(scenario())
+
+
+def test_idle_connections_do_not_keep_prometheus_out(run, exchange, monkeypatch):
+    monkeypatch.setattr(metrics_port, "_MAX_CONNECTIONS", 2)
+    monkeypatch.setattr(metrics_port, "_PATIENCE_S", 1000.0)
+
+    async def scenario():
+        async with exchange() as node:
+            silent = [await asyncio.open_connection(*node.config.metrics.split(":")) for _ in range(2)]
+            assert (await ask(node, b"GET /metrics HTTP/1.1\r\n\r\n"))[0] == "HTTP/1.1 200 OK"
+            assert await rest_of(silent[0][0]) == b""
+            for _, writer in silent:
+                writer.close()
 
     run(scenario())
 

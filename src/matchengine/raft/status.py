@@ -24,6 +24,8 @@ class PeerStatus(msgspec.Struct, frozen=True):
     last_contact: int
     #: For how many ticks appends have been in flight without an answer.
     unanswered_for: int
+    #: Whether it has answered within the election timeout that is in force.
+    is_heard: bool
 
 
 class ServerStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,6 +108,7 @@ def _with_leadership(status: Status, core: Core, leadership: Leadership) -> Stat
             p.inflight_bytes,
             core.now - p.last_contact,
             p.unanswered_for(core.now),
+            core.now - p.last_contact <= core.pace.election_timeout,
         )
         for p in leadership.peers.values()
     )

@@ -172,14 +172,14 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
         yield from _of_log(status.log)
         if status.role is Role.LEADER:
             text = "On the leader: how many more voters may fail."
-            yield _family("failure_tolerance", text, _failure_tolerance(status, timing))
+            yield _family("failure_tolerance", text, _failure_tolerance(status))
     yield from _of_peers(status, timing.tick_ms / 1000)
     yield from _of_traffic(status)
 
 
-def _failure_tolerance(status: EngineStatus, timing: Timing) -> int:
+def _failure_tolerance(status: EngineStatus) -> int:
     """The voters that have answered the leader within an election timeout, less a majority."""
-    heard = {peer.id for peer in status.peers if peer.last_contact * timing.tick_ms <= timing.election_timeout_ms}
+    heard = {peer.id for peer in status.peers if peer.is_heard}
     voters = status.configuration.voters()
     return len({status.id, *heard}.intersection(voters)) - (len(voters) // 2 + 1)
 

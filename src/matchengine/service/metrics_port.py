@@ -26,7 +26,8 @@ class MetricsPort:
     def __init__(self, node: RaftNode, address: str) -> None:
         self._page = MetricsPage(node)
         self._address = address
-        self._connections: set[asyncio.Task[None]] = set()
+        #: The oldest first.
+        self._connections: dict[asyncio.Task[None], None] = {}
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
@@ -49,11 +50,18 @@ class MetricsPort:
 
     def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._connections) == _MAX_CONNECTIONS:
+            # To refuse the new one instead would let a few idle connections keep Prometheus out.
+            oldest = next(iter(self._connections))
+            del self._connections[oldest]
+            oldest.cancel()
+
+        def ended(connection: asyncio.Task[None]) -> None:
+            self._connections.pop(connection, None)
             writer.transport.abort()
-            return
+
         connection = asyncio.get_running_loop().create_task(self._serve(reader, writer))
-        self._connections.add(connection)
-        connection.add_done_callback(self._connections.discard)
+        self._connections[connection] = None
+        connection.add_done_callback(ended)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -67,8 +75,6 @@ class MetricsPort:
                     pass
         except (OSError, EOFError, TimeoutError, asyncio.LimitOverrunError):
             pass  # the client has gone, or sent something else
-        finally:
-            writer.transport.abort()
 
     async def _answer(self, head: bytes) -> bytes:
         method, _, rest = head.partition(b" ")

@@ -23,7 +23,7 @@ class MeasuredNetwork:
         traffic = self._peers.get(to.id)
         if traffic is None:
             traffic = self._peers[to.id] = PeerTraffic()
-        if isinstance(request, AppendEntries):
+        if isinstance(request, AppendEntries) and (request.entries or request.is_heartbeat):
             outcome = _Timed(outcome, traffic.heartbeats if request.is_heartbeat else traffic.appends)
         elif isinstance(request, InstallSnapshot):
             traffic.snapshots += 1
