@@ -7,6 +7,8 @@ import asyncio
 import pytest
 
 from matchengine.edge.request_stream import RequestStream
+from matchengine.edge.slices import MAX_UNARY_BYTES
+from matchengine.engine import Outcome
 from matchengine.errors import BusyError, RefusedError
 from matchengine.security.request_memory import NodeMemory, RequestMemory
 
@@ -63,7 +65,7 @@ async def test_streams_of_one_client_wait_for_each_other():
     tasks = [asyncio.create_task(run) for stream in streams for run in (stream.read(), stream.write())]
     await settle()
     assert len(commands.futures) == 1
-    commands.futures[0].set_result("first")
+    commands.futures[0].set_result(Outcome(1))
     await settle()
     assert len(commands.futures) == 2  # one of them; both do not fit
     for task in tasks:
@@ -80,7 +82,7 @@ async def test_a_refused_request_takes_no_memory(sizes):
     stream = RequestStream(commands, Requests(*sizes), None, asyncio.Event, memory)
     await stream.read()
     for future in commands.futures:
-        future.set_result("done")
+        future.set_result(Outcome(1))
     with pytest.raises(RefusedError, match="empty"):
         await stream.write()
     assert memory._used == 0
@@ -100,3 +102,25 @@ async def test_requests_that_wait_count_in_the_memory_of_the_node():
         stream.abandon()
     await asyncio.wait(tasks)
     assert node.used == 0
+
+
+async def test_a_client_gets_one_large_answer_at_a_time():
+    class NotRead(Requests):
+        async def write(self, response):
+            await super().write(response)
+            await asyncio.Event().wait()
+
+    memory, commands, transports = RequestMemory(), HeldCommands(), [NotRead(1) for _ in range(3)]
+    streams = [RequestStream(commands, transport, None, asyncio.Event, memory) for transport in transports]
+    tasks = [asyncio.create_task(run) for stream in streams for run in (stream.write(), stream.read())]
+    await settle()
+    for future, size in zip(commands.futures, (MAX_UNARY_BYTES + 1, MAX_UNARY_BYTES + 1, 1), strict=True):
+        future.set_result(Outcome(1, bytes(size)))
+    await settle()
+    assert [len(transport.answers) for transport in transports] == [1, 0, 1]
+    tasks[0].cancel()
+    await settle()
+    assert transports[1].answers
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from matchengine.answers import size_of
 from matchengine.edge.contracts import CommandRequest, Commands, PendingOutcome, Signal, StreamTransport
 from matchengine.edge.slices import MAX_UNARY_BYTES, MAX_WHOLE_BYTES
 from matchengine.engine import Outcome
@@ -60,7 +61,7 @@ class RequestStream(Generic[Q, R]):
         self._unanswered_bytes = 0
         self._has_ended = False
         self._failure: Exception | None = None
-        #: For the writer: there is something to answer, or nothing more will come.
+        #: For the writer: there is something to answer or room for it, or nothing more will come.
         self._arrived = new_signal()
         #: For the reader: a request has been answered, perhaps in another call of the client.
         self._freed = new_signal()
@@ -124,8 +125,21 @@ class RequestStream(Generic[Q, R]):
         if request.slices:
             async for response in self._commands.slices(request, outcome):
                 await self._transport.write(response)  # waits for a slow reader while other streams go on
+        elif size_of(outcome.result) <= MAX_UNARY_BYTES:
+            await self._write_whole(request, outcome)
         else:
-            await self._transport.write(await self._commands.whole(request, outcome, MAX_WHOLE_BYTES))
+            # A small request for an earlier answer would otherwise make a copy of it in each of many streams.
+            while not self._memory.begin_large_answer():
+                self._arrived.clear()
+                self._memory.on_room(self._arrived.set)
+                await self._arrived.wait()
+            try:
+                await self._write_whole(request, outcome)
+            finally:
+                self._memory.end_large_answer()
+
+    async def _write_whole(self, request: Q, outcome: Outcome) -> None:
+        await self._transport.write(await self._commands.whole(request, outcome, MAX_WHOLE_BYTES))
 
     def abandon(self) -> None:
         """The stream is over: the outcomes that are still to come will not be awaited."""

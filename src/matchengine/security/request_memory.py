@@ -50,6 +50,7 @@ class RequestMemory:
         self._node: Final = node or NodeMemory()
         self._client: Final = client
         self._used = 0
+        self._has_large_answer = False
         #: Wake streams that read nothing more until there is room.  The order is that of their arrival.
         self._waiting: dict[Callable[[], None], None] = {}
 
@@ -73,6 +74,19 @@ class RequestMemory:
         """Requests that have begun are answered or given up, and no longer held."""
         self.release(size)
         self._used -= size
+        self._wake()
+
+    def begin_large_answer(self) -> bool:
+        """Whether a large answer may be copied into one response now; a client gets one of these at a time."""
+        was_free, self._has_large_answer = not self._has_large_answer, True
+        return was_free
+
+    def end_large_answer(self) -> None:
+        """It was sent, or given up."""
+        self._has_large_answer = False
+        self._wake()
+
+    def _wake(self) -> None:
         waiting, self._waiting = self._waiting, {}
         for wake in waiting:
             wake()
