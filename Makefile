@@ -100,7 +100,7 @@ crash: $(COMPILED) ## Test recovery from many more crash states of the files tha
 
 fuzz: $(COMPILED) ## Fuzz every decoder for FUZZ_SECONDS, guided by coverage
 	$(BIN)/python -m pip install $(PIP_FLAGS) --group fuzz
-	PYTHONPATH=tests/fuzz $(BIN)/python tests/fuzz/deeper.py $(FUZZ_SECONDS)
+	PYTHONPATH=tests/fuzz:tests/exchange $(BIN)/python tests/fuzz/deeper.py $(FUZZ_SECONDS)
 
 mutants: $(COMPILED) ## Make small mistakes in the source, and print those that no test notices; MUTANTS="raft client" runs some
 	$(BIN)/python tests/mutants/run_mutants.py --workers $(WORKERS) $(MUTANTS)

@@ -16,11 +16,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import fix_stream
+import full_exchange
 import msgspec
+import packed_feeds
 import web_requests
 from google.protobuf.message import DecodeError
 from google_crc32c import extend
 
+from matchengine.cli.entry_text import entry_text
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.edge import order_frames
 from matchengine.edge.request_errors import InvalidArgumentError
@@ -48,6 +51,7 @@ from matchengine.raft.messages import (
 from matchengine.raft.types import Configuration, Entry, HardState, Server, SnapshotMeta, Suffrage
 from matchengine.replay.flash import HEADER, MAGIC, RECORD, load_flash
 from matchengine.replay.lobster import load_lobster
+from matchengine.security.identity import parse_identity
 from matchengine.service.batches import check_orders
 from matchengine.service.instruments import pack_instrument
 from matchengine.service.translation import Translator
@@ -341,6 +345,7 @@ def _session_snapshot(data: bytes) -> None:
 
 
 def _session_entry(data: bytes) -> None:
+    entry_text(Entry(1, 1, data=data))
     for machine in (_busy_sessions(), _bounded_sessions(), _bounded_sessions(GATHERED_COMMANDS)):
         _take_entry(machine, data)
 
@@ -662,6 +667,11 @@ def _targets(data: bytes) -> None:
     assert all(parse_addresses(address) == (address,) for address in found)
 
 
+def _identity(data: bytes) -> None:
+    uri = data.decode("ascii")
+    assert parse_identity(uri).uri == uri
+
+
 DECODERS: dict[str, Decoder] = {
     "log segment": Decoder(_segment, (CorruptionError,), (_SEGMENT,), _repair_segment),
     "log frame's body": Decoder(_frame_body, (frames.FormatError,), (_BODY,)),
@@ -715,6 +725,7 @@ DECODERS: dict[str, Decoder] = {
     ),
     "session answer": Decoder(_answer, (ValueError,), (b"\1\1\0\0" + bytes(8) + b"payload",)),
     "exchange snapshot": Decoder(_exchange_snapshot, (ValueError,), (b"".join(_engine().snapshot()),)),
+    "full exchange snapshot": Decoder(full_exchange.run_snapshot, (ValueError,), full_exchange.SNAPSHOTS),
     "packed batch": Decoder(
         _batch_at_engine,
         (NewerLayoutError,),
@@ -728,6 +739,10 @@ DECODERS: dict[str, Decoder] = {
             layout.BATCH_HEADER.pack(1, 2, 0, 1) + Instrument(3, "NEW", 3, 2, 1, 10).pack(),
         ),
     ),
+    "batch of any kind": Decoder(full_exchange.run_batch, (NewerLayoutError,), full_exchange.BATCHES),
+    "packed trades": Decoder(packed_feeds.run_trades, packed_feeds.ALLOWED, packed_feeds.TRADES),
+    "packed reports": Decoder(packed_feeds.run_reports, packed_feeds.ALLOWED, packed_feeds.REPORTS),
+    "identity": Decoder(_identity, (ValueError,), (b"spiffe://matchengine/trader/alice",)),
     "typed commands": Decoder(_typed_commands, (DecodeError, InvalidArgumentError), (_TYPED.SerializeToString(),)),
     "instrument": Decoder(_instrument, (InvalidArgumentError,), (b"NEW\n0.005\n100",)),
     "configuration": Decoder(

@@ -1,6 +1,7 @@
-"""Fuzzing led by coverage: ``python tests/fuzz/deeper.py SECONDS [DECODER...]``, each decoder in a process of its own.
+"""Fuzzing led by coverage: ``PYTHONPATH=tests/exchange python tests/fuzz/deeper.py SECONDS [DECODER...]``.
 
-Needs atheris; ``make fuzz`` installs it.  An input that breaks a decoder is printed as hex: put it into ``found.py``.
+Each decoder has a process of its own.  Needs atheris; ``make fuzz`` installs it.  An input that breaks a decoder is
+printed as hex: put it into ``found.py``.
 """
 
 from __future__ import annotations

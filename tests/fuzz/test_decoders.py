@@ -17,7 +17,15 @@ from mutations import mutated
 #: Far above what a seed's decoding takes, far below what a length field can ask for.
 MEMORY_BYTES = 48 * 1024 * 1024
 #: These go through files or decompress; each run costs a hundred times another one's.
-SLOW = {"flash recording", "compressed recording", "lobster recording", "packed batch", "session entry"}
+SLOW = {
+    "flash recording",
+    "compressed recording",
+    "lobster recording",
+    "packed batch",
+    "session entry",
+    "batch of any kind",
+    "full exchange snapshot",
+}
 
 
 @pytest.fixture(autouse=True)

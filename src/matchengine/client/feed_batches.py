@@ -1,10 +1,12 @@
 """Responses of the feeds of trades and reports, which are translated only when they are read.
 
-Nodes send packed records, and older ones typed messages.  Both look the same here.
+Nodes send packed records, and older ones typed messages.  Both look the same here.  Packed records that do not fit
+together raise ValueError.
 """
 
 from __future__ import annotations
 
+import struct
 from bisect import bisect_right
 from collections.abc import Sequence
 from functools import cached_property
@@ -24,6 +26,8 @@ class TradeBatch:
         self.more = response.more
         self._response = response
         packed = response.packed
+        if len(packed) % TRADE.size or (response.trades if response.HasField("instrument") else packed):
+            raise ValueError(f"packed: {len(packed)} bytes are not the trades of the response's instrument")
         ids = memoryview(packed).cast("Q")[:: TRADE.size // 8] if packed else [t.trade_id for t in response.trades]
         self._first = bisect_right(ids, known)
         self.count = len(ids) - self._first
@@ -66,7 +70,10 @@ class ReportBatch:
         """The response as a node sends it to a client that does not ask for packed records."""
         response = self._response
         if response.HasField("packed"):
-            _add_reports(response, response.packed)
+            try:
+                _add_reports(response, response.packed)
+            except (struct.error, LookupError) as error:
+                raise ValueError(f"packed: the reports do not fit their texts and positions: {error!r}") from error
             response.ClearField("packed")
         return response
 
