@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	pb "github.com/Jille/raft-grpc-transport/proto"
 	"github.com/hashicorp/raft"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"matchengine/engines/hashicorp/internal/certificates"
 )
@@ -31,7 +33,11 @@ type access struct {
 // openAccess takes the certificate in a folder; "" is for none, and then everybody is trusted.
 func openAccess(folder string) (access, error) {
 	if folder == "" {
-		return access{dial: grpc.WithTransportCredentials(insecure.NewCredentials()), setRaft: func(*raft.Raft) {}}, nil
+		return access{
+			grpc.WithTransportCredentials(insecure.NewCredentials()),
+			[]grpc.ServerOption{admitting(believeNode)},
+			func(*raft.Raft) {},
+		}, nil
 	}
 	files, err := certificates.Open(folder)
 	if err != nil {
@@ -42,6 +48,7 @@ func openAccess(folder string) (access, error) {
 		grpc.WithTransportCredentials(peers),
 		[]grpc.ServerOption{
 			grpc.Creds(rankingCredentials{credentials.NewTLS(files.Server())}),
+			admitting(func(ctx context.Context) error { return check(ctx, nil) }),
 			grpc.UnaryInterceptor(checkRequest),
 			grpc.StreamInterceptor(checkStream),
 		},
@@ -79,6 +86,23 @@ func check(ctx context.Context, request any) error {
 	return nil
 }
 
+// admitting has calls to Raft checked before gRPC reads their messages, so that a client cannot keep them open.
+func admitting(requireNode func(context.Context) error) grpc.ServerOption {
+	return grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
+		connectionOf(ctx).hasCalled.Store(true)
+		if strings.HasPrefix(strings.TrimPrefix(call.FullMethodName, "/"), pb.RaftTransport_ServiceDesc.ServiceName+"/") {
+			return ctx, requireNode(ctx)
+		}
+		return ctx, nil
+	})
+}
+
+// believeNode takes each caller of Raft for a node, because there are no certificates.
+func believeNode(ctx context.Context) error {
+	connectionOf(ctx).rank.Store(nodeRank)
+	return nil
+}
+
 func checkRequest(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if err := check(ctx, request); err != nil {
 		return nil, err
@@ -90,10 +114,6 @@ func checkRequest(ctx context.Context, request any, _ *grpc.UnaryServerInfo, han
 func checkStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	if server == nil {
 		return handle(server, stream)
-	}
-	// Before the first message, or a client could keep streams open by sending none.
-	if err := check(stream.Context(), nil); err != nil {
-		return err
 	}
 	return handle(server, checkedStream{stream})
 }

@@ -63,8 +63,12 @@ func runBridged(s settings, b *bridge) (err error) {
 		return err
 	}
 	access.setRaft(node.raft)
+	port := limitConnections(socket, s.connections, func() []string { return peerAddresses(node.raft, s.raftID) })
+	if s.memory > 0 {
+		go newMemoryWatch(port, int64(s.memory)<<20).keep()
+	}
 	server := grpc.NewServer(slices.Concat(access.serverOptions, services.serverOptions(), refuseMalformed())...)
 	node.transport.Register(server)
 	b.serve(node.raft)
-	return server.Serve(limitConnections(socket, s.connections))
+	return server.Serve(port)
 }

@@ -36,20 +36,22 @@ type limitedListener struct {
 	open     sync.Map // of *countedConnection
 	count    atomic.Int64
 	loggedAt time.Time
+	held     heldHosts
 }
 
 // limitConnections allows the wanted number, or half of the files that this process may open if that is less.
-func limitConnections(socket net.Listener, wanted uint64) *limitedListener {
+// The hosts in the addresses that peers returns are never held.
+func limitConnections(socket net.Listener, wanted uint64, peers func() []string) *limitedListener {
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		wanted = min(wanted, uint64(files.Cur)/2)
 	}
-	return &limitedListener{Listener: socket, limit: int(wanted)}
+	return &limitedListener{Listener: socket, limit: int(wanted), held: heldHosts{peers: peers, hosts: map[string]*hostRecord{}}}
 }
 
 // Accept implements net.Listener, for one goroutine.
 func (l *limitedListener) Accept() (net.Conn, error) {
-	accepted, err := l.Listener.Accept()
+	accepted, host, err := l.acceptUnheld()
 	if err != nil {
 		return nil, err
 	}
@@ -57,10 +59,32 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if l.count.Load() >= int64(l.limit) {
 		l.makeRoom()
 	}
-	connection := &countedConnection{Conn: accepted, listener: l, began: time.Now()}
+	connection := &countedConnection{Conn: accepted, listener: l, host: host, began: time.Now()}
 	l.open.Store(connection, nil)
 	l.count.Add(1)
 	return connection, nil
+}
+
+func (l *limitedListener) acceptUnheld() (net.Conn, string, error) {
+	for {
+		accepted, err := l.Listener.Accept()
+		if err != nil {
+			return nil, "", err
+		}
+		host := accepted.RemoteAddr().(*net.TCPAddr).IP.String()
+		if !l.held.has(host) {
+			return accepted, host, nil
+		}
+		_ = accepted.Close()
+	}
+}
+
+func (l *limitedListener) connections() (all []*countedConnection) {
+	l.open.Range(func(key, _ any) bool {
+		all = append(all, key.(*countedConnection))
+		return true
+	})
+	return all
 }
 
 // limitSilence does what gRPC does only for a connection that is not wrapped.  It fails only for one that has ended.
@@ -81,11 +105,9 @@ func (l *limitedListener) makeRoom() {
 		rank, bytes int64 // copies, which do not change during the sort
 	}
 	var all []seen
-	l.open.Range(func(key, _ any) bool {
-		connection := key.(*countedConnection)
+	for _, connection := range l.connections() {
 		all = append(all, seen{connection, connection.rank.Load(), connection.received.Load()})
-		return true
-	})
+	}
 	slices.SortFunc(all, func(a, b seen) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.bytes, b.bytes), a.began.Compare(b.began))
 	})
@@ -110,33 +132,11 @@ func (c rankingCredentials) ServerHandshake(accepted net.Conn) (net.Conn, creden
 	if err != nil {
 		return nil, nil, err
 	}
-	rank := int64(clientRank)
-	if certificates.NodeID(certificates.Identity(info.(credentials.TLSInfo).State)) != "" {
-		rank = nodeRank
+	connection, identity := accepted.(*countedConnection), certificates.Identity(info.(credentials.TLSInfo).State)
+	connection.identity.Store(&identity)
+	connection.rank.Store(clientRank)
+	if certificates.NodeID(identity) != "" {
+		connection.rank.Store(nodeRank)
 	}
-	accepted.(*countedConnection).rank.Store(rank)
 	return secured, info, nil
-}
-
-type countedConnection struct {
-	net.Conn
-	listener *limitedListener
-	began    time.Time
-	received atomic.Int64
-	rank     atomic.Int64
-}
-
-// Read implements net.Conn.
-func (c *countedConnection) Read(data []byte) (int, error) {
-	count, err := c.Conn.Read(data)
-	c.received.Add(int64(count))
-	return count, err
-}
-
-// Close implements net.Conn.
-func (c *countedConnection) Close() error {
-	if _, wasOpen := c.listener.open.LoadAndDelete(c); wasOpen {
-		c.listener.count.Add(-1)
-	}
-	return c.Conn.Close()
 }

@@ -35,6 +35,7 @@ type settings struct {
 	snapshotThreshold uint64
 	trailingLogs      uint64
 	connections       uint64
+	memory            uint64
 	bridge            string
 	listen            string
 	tls               string
@@ -71,6 +72,7 @@ func parse(arguments []string) (settings, error) {
 	flags.Uint64Var(&s.snapshotThreshold, "snapshot_threshold", 8192, "entries after which a snapshot is taken")
 	flags.Uint64Var(&s.trailingLogs, "trailing_logs", 10240, "entries that stay in the log behind a snapshot")
 	flags.Uint64Var(&s.connections, "connections", 4096, "most connections of clients and peers")
+	flags.Uint64Var(&s.memory, "memory", 0, "MiB of this process and its parent above which connections end; 0 for any")
 	if err := flags.Parse(arguments); err != nil {
 		return s, err
 	}

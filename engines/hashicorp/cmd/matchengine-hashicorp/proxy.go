@@ -22,6 +22,9 @@ const (
 	maxRequest = 4 << 20 // as in the other half, and in gRPC by itself
 	maxAnswer  = 1 << 30
 	window     = 4 << 20
+	maxHeaders = 16 << 10 // as in the other half; gRPC by itself keeps 16 MiB for each connection
+	// A call that its client ends within this time was of no use.
+	atOnce = 20 * time.Millisecond
 )
 
 // payload is a message that passes as it is.
@@ -92,6 +95,7 @@ func (p *proxy) serverOptions() []grpc.ServerOption {
 		grpc.UnknownServiceHandler(p.pass),
 		grpc.MaxRecvMsgSize(maxRequest),
 		grpc.MaxSendMsgSize(maxAnswer),
+		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.InitialWindowSize(window),
 		grpc.InitialConnWindowSize(window),
 	}
@@ -104,6 +108,7 @@ func (p *proxy) pass(_ any, client grpc.ServerStream) error {
 	if !ok {
 		return status.Error(codes.Internal, "a call without a method")
 	}
+	defer countCall(client.Context())()
 	ctx, cancel := context.WithCancel(client.Context())
 	defer cancel()
 	if sent, ok := metadata.FromIncomingContext(ctx); ok {
@@ -119,6 +124,18 @@ func (p *proxy) pass(_ any, client grpc.ServerStream) error {
 	return passAnswers(client, server)
 }
 
+// countCall counts a call until the function that it returns is called.
+func countCall(ctx context.Context) func() {
+	connection, began := connectionOf(ctx), time.Now()
+	connection.calls.Add(1)
+	return func() {
+		connection.calls.Add(-1)
+		if errors.Is(ctx.Err(), context.Canceled) && time.Since(began) < atOnce {
+			connection.giveUp()
+		}
+	}
+}
+
 func passRequests(client grpc.ServerStream, server grpc.ClientStream, cancel context.CancelFunc) {
 	for {
 		var message payload
@@ -130,6 +147,7 @@ func passRequests(client grpc.ServerStream, server grpc.ClientStream, cancel con
 			}
 			return
 		}
+		connectionOf(client.Context()).passed.Add(int64(len(message)))
 		if err := server.SendMsg(&message); err != nil {
 			return // the answers end with the reason
 		}
@@ -144,6 +162,7 @@ func passAnswers(client grpc.ServerStream, server grpc.ClientStream) error {
 	for err == nil {
 		var message payload
 		if err = server.RecvMsg(&message); err == nil {
+			connectionOf(client.Context()).passed.Add(int64(len(message)))
 			err = client.SendMsg(&message)
 		}
 	}

@@ -56,6 +56,7 @@ def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path)
         "listen": config.listen_address,
         "tls": config.tls,
         "connections": config.connections,
+        "memory": config.memory,
         "raft_data_dir": data,
         "raft_bootstrap": str(config.bootstrap).lower(),
         "heartbeat_timeout": f"{timing.heartbeat_timeout_ms}ms",
