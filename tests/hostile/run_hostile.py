@@ -1,6 +1,6 @@
 """Attack a node in every way, and print what a client that trades beside it notices: ``make hostile``.
 
-python tests/hostile/run_hostile.py [ATTACK...] [--seconds 10] [--plain]
+python tests/hostile/run_hostile.py [ATTACK...] [--seconds 10] [--plain] [--engine hashicorp]
 
 Each attack meets a new node.  The attacker has the certificate of an administrator.  It runs with idle priority: it
 stands for another machine, so it gets only the processor time that node and client leave.  The node holds floods
@@ -43,13 +43,13 @@ def certificates(folder: Path) -> dict[str, str]:
 
 
 @contextmanager
-def running_node(tls: dict[str, str]) -> Iterator[Target]:
-    (address,) = free_addresses(1)
+def running_node(tls: dict[str, str], engine: str) -> Iterator[Target]:
+    address, order_entry = free_addresses(2)
     with tempfile.TemporaryDirectory() as folder, open(f"{folder}/log", "w") as errors:
         options = ("--address", address, "--data-dir", f"{folder}/a", "--tls", tls["a"])
-        node = subprocess.Popen([*COMMAND, *options], stderr=errors)
+        node = subprocess.Popen([*COMMAND, *options, "--order-entry", order_entry, "--engine", engine], stderr=errors)
         try:
-            yield Target(address, node.pid, tls["attacker"])
+            yield Target(address, node.pid, tls["attacker"], order_entry=order_entry)
         finally:
             node.terminate()
             if node.wait(60):
@@ -111,6 +111,7 @@ def main() -> None:
     parser.add_argument("attacks", nargs="*", metavar="ATTACK", help=f"any of: {', '.join(ATTACKS)}")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each attack, and of the time before it")
     parser.add_argument("--plain", action="store_true", help="without certificates")
+    parser.add_argument("--engine", default="matchengine", help="the engine of the node")
     arguments = parser.parse_args()
     unknown = set(arguments.attacks) - set(ATTACKS)
     if unknown:
@@ -119,7 +120,7 @@ def main() -> None:
         tls = dict.fromkeys(ROLES, "") if arguments.plain else certificates(Path(folder))
         print(LINE.format(*TITLES))
         for name in arguments.attacks or ATTACKS:
-            with running_node(tls) as target:
+            with running_node(tls, arguments.engine) as target:
                 print(asyncio.run(measure(name, arguments.seconds, target, tls["innocent"])), flush=True)
 
 

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -33,9 +33,14 @@ class Observation(msgspec.Struct):
 
 
 def memory_mib(process_id: int) -> int:
-    """The most that a process has had in memory."""
-    status = Path(f"/proc/{process_id}/status").read_text()
-    return int(re.search(r"^VmHWM:\s+(\d+) kB", status, re.MULTILINE)[1]) // 1024
+    """The most that a process has had in memory, and the same for its children: an engine may have a process."""
+    folder = Path(f"/proc/{process_id}")
+    children = []
+    for thread in folder.glob("task/*"):
+        with suppress(OSError):  # the thread has ended
+            children += (thread / "children").read_text().split()
+    own = int(re.search(r"^VmHWM:\s+(\d+) kB", (folder / "status").read_text(), re.MULTILINE)[1]) // 1024
+    return own + sum(memory_mib(int(child)) for child in children)
 
 
 async def observe(client: ExchangeClient, target: Target, during: Awaitable[object]) -> Observation:

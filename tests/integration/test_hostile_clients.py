@@ -9,16 +9,19 @@ import asyncio
 import re
 import resource
 import socket
+import struct
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import grpc
 import pytest
-from attacks import ATTACKS, Target
+from attacks import ATTACKS, PREFACE, SETTINGS, Target, frame, incomplete_call
 from trading import attacker, observe
 
 from matchengine.client.exchange import BUY, ExchangeClient
+from matchengine.cluster.processes import free_addresses
 from matchengine.grpc_endpoints import service_channel
+from matchengine.runtime.connection_limit import allow_files
 
 pytestmark = pytest.mark.integration
 
@@ -32,13 +35,14 @@ APART = ("descriptors at their limit of 256", "messages of 64 MiB", "a clock a d
 
 
 def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
-    node = start_node("nodeA", "--bootstrap").leads()
+    (order_entry,) = free_addresses(1)
+    node = start_node("nodeA", "--bootstrap", "--order-entry", order_entry).leads()
 
     async def scenario():
         async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
             await client.add_instrument("ACME", "0.01", "1")
             # The node takes no new connections from the source of floods, and the other attacks need theirs.
-            target = Target(node.address, node.process.pid, orders=2000, source="127.0.0.2")
+            target = Target(node.address, node.process.pid, orders=2000, source="127.0.0.2", order_entry=order_entry)
             async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
                 return await observe(client, target, attack())
 
@@ -114,6 +118,53 @@ def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(s
     # It looks every 20 ms, and the loopback interface brings up to 2 GiB a second.
     assert asyncio.run(scenario()).memory_mib < 120 + 100
     assert "ended 1 connections that hold the most memory" in node.log.read_text()
+
+
+def incomplete_calls(count, size):
+    hello = PREFACE + frame(SETTINGS, b"") + frame(SETTINGS, b"", flags=1)
+    return hello + b"".join(incomplete_call("/matchengine.v1.Cluster/Status", 1 + 2 * n, size) for n in range(count))
+
+
+#: The engine, whether the port is that of order entry, the number of connections, and what each of them sends.
+FILLERS = {
+    "many light connections": ("matchengine", False, 1200, lambda: incomplete_calls(3, 60_000)),
+    "order entry": ("matchengine", True, 3000, lambda: struct.pack("<IB", 60_000, 3) + bytes(59_000)),
+    "HashiCorp's process": ("hashicorp", False, 30, lambda: incomplete_calls(10, MEBIBYTE)),
+}
+
+
+@pytest.mark.parametrize("name", FILLERS)
+def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, start_node, request):
+    """Each of these would take more than 160 MiB."""
+    engine, is_order_entry, count, make = FILLERS[name]
+    (order_entry,) = free_addresses(1)
+    options = ["--bootstrap", "--memory", "110", "--order-entry", order_entry, "--engine", engine]
+    if engine == "hashicorp":
+        assert request.getfixturevalue("go_programs")["go"]  # the node finds the program where it is built
+    node, data = start_node("nodeA", *options).leads(), make()
+    host, port = (order_entry if is_order_entry else node.address).split(":")
+    allow_files()
+
+    async def fill(client, stack):
+        for number in range(count):
+            try:
+                connection = stack.enter_context(socket.create_connection((host, port), 1, ("127.0.0.2", 0)))
+            except TimeoutError:
+                return  # the node holds this host back
+            with suppress(OSError):
+                connection.settimeout(60)
+                connection.sendall(data)
+            if number % (count // 30) == 0:  # a node that is short of processor time must not fall far behind
+                await client.set_limits(2, max_orders=5)
+
+    async def scenario():
+        async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+            with ExitStack() as stack:
+                return await observe(client, Target(node.address, node.process.pid), fill(client, stack))
+
+    assert asyncio.run(scenario()).memory_mib < 110 + 70
+    assert "connections that hold the most memory, one of them of " in node.log.read_text()
 
 
 def memory(node):

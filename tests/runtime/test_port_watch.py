@@ -19,11 +19,12 @@ OWN = "127.0.0.3"
 async def watch_until(done, server, peer=""):
     servers = [SimpleNamespace(id="a", address=f"{OWN}:1"), SimpleNamespace(id="b", address=peer)]
     status = AsyncMock(return_value=SimpleNamespace(configuration=SimpleNamespace(servers=servers)))
-    config = SimpleNamespace(id="a", connections=100, memory=2**20)
-    watching = asyncio.create_task(port_watch.watch_port(server.getsockname()[1], config, OpenCalls(), status))
+    config = SimpleNamespace(id="a", connections=100, memory=2**20, tls="")
+    watch = port_watch.PortWatch(config, status)
+    watching = asyncio.gather(watch.over_memory(), watch.over_grpc(server.getsockname()[1], OpenCalls()))
     await asyncio.wait((done, watching), timeout=60, return_when=asyncio.FIRST_COMPLETED)
     watching.cancel()
-    await asyncio.wait((watching,))
+    await asyncio.gather(watching, return_exceptions=True)
     return done.result()
 
 

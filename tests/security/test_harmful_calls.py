@@ -6,7 +6,7 @@ import asyncio
 import gc
 import itertools
 from contextlib import asynccontextmanager, suppress
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import grpc
 import pytest
@@ -15,12 +15,14 @@ from attacks import HEADERS, PREFACE, RESET, SETTINGS, frame, request_headers
 from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
+from matchengine.edge.order_frames import Resume
 from matchengine.edge.request_errors import NotFoundError
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.grpc_endpoints import service_channel
 from matchengine.runtime.raft_node import RaftNode
+from matchengine.security import guard
 from matchengine.security.fair_turns import FairTurns
-from matchengine.security.open_calls import OpenCalls
+from matchengine.security.floods import Floods
 from matchengine.service import exchange_services, serve
 from matchengine.service.stream_handler import _InTurn
 from matchengine.sessions import SessionMachine
@@ -48,14 +50,14 @@ async def running_node(folder):
 
 def test_a_connection_is_reported_once_if_it_gives_up_too_many_calls():
     now = 0.0
-    calls = OpenCalls(lambda: now)
+    floods = Floods(lambda: now)
     for _ in range(1000):
         now += 0.01
-        calls.give_up("steady")
+        floods.count("steady")
     for name in ["at once"] * 200 + ["flood"] * 1000:
-        calls.give_up(name)
-    assert asyncio.run(calls.next_flood()) == "flood"
-    assert calls._floods.empty()
+        floods.count(name)
+    assert asyncio.run(floods.next()) == "flood"
+    assert floods._found.empty()
 
 
 def test_a_connection_that_resets_its_calls_ends_and_others_stay(tmp_path, caplog):
@@ -75,6 +77,45 @@ def test_a_connection_that_resets_its_calls_ends_and_others_stay(tmp_path, caplo
 
     asyncio.run(run())
     assert any(text.endswith("127.0.0.1, which gave up its calls all the time") for text in caplog.messages)
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_a_call_without_its_request_is_ended(tmp_path, monkeypatch, has_ended):
+    monkeypatch.setattr(guard, "_REQUEST_S", 1000 if has_ended else 0.01)
+
+    async def run():
+        async with running_node(tmp_path) as node, service_channel(node.config.address) as channel:
+            call = channel.stream_unary(STATUS)()
+            if has_ended:
+                await call.done_writing()
+            return await call.details()
+
+    expected = "the call has ended without one" if has_ended else "it has not arrived within 0.01 s"
+    assert asyncio.run(run()) == f"request: {expected}"
+
+
+def test_a_host_whose_connections_for_order_entry_make_no_request_is_held(tmp_path, caplog):
+    async def visit(node, host, data):
+        reader, writer = await asyncio.open_connection(*node.config.order_entry.split(":"), local_addr=(host, 0))
+        writer.write(data)
+        await reader.read(1)
+        writer.close()
+
+    async def run():
+        async with running_node(tmp_path) as node:
+            for _ in range(10):
+                for host, data in (("127.0.0.3", Resume(1).encode()), ("127.0.0.2", b"not a frame")):
+                    await visit(node, host, data)
+            while not (held := [text for text in caplog.messages if "takes no new connections" in text]):  # noqa: ASYNC110 - no event tells it
+                await asyncio.sleep(0)
+            return held
+
+    with (
+        patch("matchengine.service.order_entry_port.Floods", lambda: Floods(lambda: 0.0)),
+        patch("matchengine.security.floods._RATE", 4),
+    ):
+        (held,) = asyncio.run(run())
+    assert held == "takes no new connections of 127.0.0.2 for a while: too many of them have ended without a request"
 
 
 def test_a_compressed_request_is_refused(tmp_path):
@@ -103,6 +144,22 @@ def test_a_refused_call_leaves_nothing_of_the_node_to_the_garbage_collector(tmp_
         asyncio.run(run())
     finally:
         gc.enable()
+
+
+def test_the_garbage_that_grpc_leaves_of_calls_does_not_pile_up(tmp_path):
+    async def run():
+        async with running_node(tmp_path) as node, service_channel(node.config.address) as channel:
+            gc.collect()
+            for _ in range(100):
+                await ClusterStub(channel).Status(StatusRequest())
+            return sum(type(each).__name__ == "_HandlerCallDetails" for each in gc.get_objects())
+
+    thresholds = gc.get_threshold()
+    gc.set_threshold(10**9)
+    try:
+        assert asyncio.run(run()) < 50
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 def test_calls_and_orders_ask_for_their_turn_and_their_bytes_count_as_read(tmp_path, monkeypatch):

@@ -129,13 +129,14 @@ class OrderConnection:
 
     ``caller`` is the identity in the client's certificate, ``""`` without one.  ``session_id`` is 0 without an open
     session.  ``is_over`` after the last frame was written.  ``memory`` holds the requests without an answer.
+    ``has_asked`` after the first well-formed request.
     """
 
     def __init__(self, node: OrderEntry, link: Link, limits: ConnectionLimits = CONNECTION_LIMITS) -> None:
         self.caller = ""
         self.memory = RequestMemory()
         self.session_id = 0
-        self.is_over = False
+        self.is_over = self.has_asked = False
         self._node = node
         self._link = link
         self._limits = limits
@@ -188,6 +189,11 @@ class OrderConnection:
             self._take(*frame)
         return not self._must_wait
 
+    @property
+    def held_bytes(self) -> int:
+        """The size of the requests that have no answer, or were not taken yet."""
+        return self._unanswered_bytes + self._reader.size
+
     def _rested(self) -> None:
         self._is_resting = False
         self._read_on()
@@ -214,7 +220,7 @@ class OrderConnection:
             self._node.propose(self.session_id, request, self._add(request, len(body)).settle)
             return
         self._require_session(kind, is_open=not isinstance(request, Open | Resume))
-        self._is_changing = not isinstance(request, KeepAlive)
+        self._is_changing, self.has_asked = not isinstance(request, KeepAlive), True
         self._node.ask(request, self.session_id, self.caller, self._add(request, len(body)).settle)
 
     def _require_session(self, kind: int, *, is_open: bool) -> None:
@@ -241,6 +247,7 @@ class OrderConnection:
     def lost(self) -> None:
         """The transport has ended.  Orders that were proposed still take effect."""
         self.is_over = self._is_closing = True
+        self._reader = FrameReader(MAX_REQUEST_LENGTH)  # its bytes must not wait for the garbage collector
         self._unanswered.clear()
         self._release(self._unanswered_bytes)
 

@@ -192,6 +192,11 @@ class FrameReader:
         self._data = self._data[self._at :] + data if self._at < len(self._data) else data
         self._at = 0
 
+    @property
+    def size(self) -> int:
+        """The number of bytes that are kept."""
+        return len(self._data)
+
     def next(self) -> tuple[int, bytes] | None:
         """Type and fields of the next frame, or None until it is complete; InvalidArgumentError for its length."""
         data, at = self._data, self._at

@@ -73,9 +73,15 @@ def hosts_to_hold(connections: Collection[OpenConnection], limit: int) -> dict[s
 
 
 class ConnectionLimit:
-    """Keeps ``accepted`` at :func:`most_connections` of ``wanted``, and has the hosts ``held`` that flood it."""
+    """Keeps ``accepted`` at :func:`most_connections` of ``wanted``, and has the hosts ``held`` that flood it.
 
-    def __init__(self, accepted: AcceptedConnections, held: HeldHosts, wanted: int) -> None:
+    With ``only_holds`` none is ended, for a port that does that by itself.
+    """
+
+    def __init__(
+        self, accepted: AcceptedConnections, held: HeldHosts, wanted: int, *, only_holds: bool = False
+    ) -> None:
+        self._only_holds = only_holds
         self._accepted = accepted
         self._held = held
         self._wanted = wanted
@@ -99,7 +105,8 @@ class ConnectionLimit:
         hosts = hosts_to_hold(connections, limit)
         for host, reason in hosts.items():
             self._held.hold(host, _HOLD_S, reason)
-        _end(self._accepted, surplus(connections, limit), limit)
+        if not self._only_holds:
+            _end(self._accepted, surplus(connections, limit), limit)
         return bool(hosts)
 
     async def _wait_for_growth(self, count: int) -> bool:

@@ -1,4 +1,4 @@
-"""Keeps new connections of a host away from gRPC for a while.
+"""Keeps new connections of a host away from a port for a while.
 
 The system drops them, which costs the node nothing.  Connections that are open already go on.
 
@@ -32,6 +32,8 @@ _SIGNATURE: Final = struct.Struct("=128s2xH4x80s")
 _KEY_BYTES: Final = 16
 #: The system searches the keys one by one for each new connection.
 _MOST_HOSTS: Final = 256
+#: For how long a host is held that was reported, in seconds.
+_FLOOD_S: Final = 10.0
 #: The hosts of peers are looked up at most so often, in seconds, and only during floods.
 _LOOK_UP_S: Final = 2.0
 
@@ -61,6 +63,11 @@ class HeldHosts:
         else:
             return
         self._releases[host] = loop.call_at(until, self._release, host)
+
+    async def hold_reported(self, next_flood: Callable[[], Awaitable[str]]) -> None:
+        """Hold each host that ``next_flood()`` names, until this is cancelled."""
+        while True:
+            self.hold(await next_flood(), _FLOOD_S, "too many of them have ended without a request")
 
     async def spare(self, peers: Callable[[], Awaitable[Iterable[str]]]) -> None:
         """Let in the hosts of the addresses that ``peers()`` returns, until this is cancelled."""

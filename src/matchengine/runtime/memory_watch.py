@@ -1,25 +1,25 @@
-"""Ends the connections that fill a node's memory with what gRPC holds for them.
+"""Ends the connections that fill a node's memory.
 
 gRPC keeps some MiB for each stream: requests that the node has not read, or that are not complete, and answers that the
 client does not take.  It has no limit for the sum that Python can set.  So the node watches its resident memory, and
-estimates the part of each connection from its open calls, and from the bytes that it has sent and no call has read.
+each port estimates what its connections hold.
 
-Rules of this file.  The estimate only chooses among connections.  None ends while the memory is within its bound, and
-none of a node ever does.
+Rules of this file.  None ends while the memory is within its bound.  The estimates only choose which connections end
+first, because a client can make them wrong.  The bound rises only when no client has a connection left.
 """
 
 from __future__ import annotations
 
 import asyncio
 import ctypes
+import gc
 import logging
 import os
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable
+from operator import attrgetter, itemgetter
 from pathlib import Path
-from typing import Final
-
-from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
-from matchengine.security.open_calls import CallsOfConnection
+from typing import Final, NamedTuple, TypeAlias
 
 logger = logging.getLogger(__name__)
 
@@ -28,16 +28,24 @@ _STATM: Final = Path("/proc/self/statm")
 _FASTEST: Final = 2 * 2**30
 _SHORTEST_S: Final = 0.02
 _LONGEST_S: Final = 1.0
-#: The pause if the memory is above its bound, and no connection is the reason.
-_PAUSE_S: Final = 0.2
-#: After so many attempts to make room, the rest is the process's own.  Clients may add this part of the limit to it.
-_ATTEMPTS: Final = 16
+#: The part of the limit that all connections together may keep, in one step after the other.
+_STEPS: Final = (1 / 4, 1 / 32, 1 / 256, 0)
+#: A step has so many looks, because the memory of a connection is free only when all its calls have ended.
+_LOOKS: Final = 10
+#: The part of the limit that clients may add during a step, and to a process that needs more than the limit for itself.
 _MARGIN: Final = 1 / 16
-#: What an open call takes by itself, and at most of requests: one message, and the window of flow control.
-_CALL_BYTES: Final = 32 * 1024
-_MOST_UNREAD_BYTES: Final = 8 * 2**20
-#: Connections with less stay.  A client that trades has a few calls, whose requests are read as they come.
-_LEAST_BYTES: Final = 256 * 1024
+
+
+class Holder(NamedTuple):
+    """A connection of ``client``, a certificate or a host, for which the node holds about ``size`` bytes."""
+
+    client: str
+    size: int
+    end: Callable[[], None]
+
+
+#: The connections of clients at one port.  Those of peers are not among them.
+FindHolders: TypeAlias = Callable[[], Awaitable[Iterable[Holder]]]
 
 
 def resident_bytes() -> int:
@@ -49,25 +57,28 @@ def resident_bytes() -> int:
     return pages * os.sysconf("SC_PAGESIZE")
 
 
-def heaviest(connections: Iterable[OpenConnection], calls: Mapping[str, CallsOfConnection]) -> list[OpenConnection]:
-    """Those for which gRPC holds at least half as much as for any other."""
-    held = {each: _held_bytes(each, calls[each.name]) for each in connections if each.name in calls}
-    least = max(max(held.values(), default=0) // 2, _LEAST_BYTES)
-    return [each for each, size in held.items() if size >= least]
+def heaviest(holders: Iterable[Holder], allowed: float) -> list[Holder]:
+    """Those that have to end so that the others hold ``allowed`` bytes at most; the last is of the heaviest client.
 
-
-def _held_bytes(connection: OpenConnection, calls: CallsOfConnection) -> int:
-    # The difference also has the framing, and requests of earlier calls: it is too large for an old connection.
-    unread = connection.received - connection.unread - calls.read
-    return calls.count * _CALL_BYTES + min(unread, calls.count * _MOST_UNREAD_BYTES)
+    All clients keep an equal part, so many small connections of one client do not displace a larger one of another.
+    """
+    of_client, ranked = Counter[str](), []
+    for holder in sorted(holders, key=attrgetter("size")):
+        of_client[holder.client] += holder.size
+        ranked.append((of_client[holder.client], holder))
+    total, found = 0, []
+    for _, holder in sorted(ranked, key=itemgetter(0)):
+        total += holder.size
+        if total > allowed:
+            found.append(holder)
+    return found
 
 
 class MemoryWatch:
-    """Keeps the process at ``most`` bytes by ending some of ``accepted``, whose ``calls`` are known by their names."""
+    """Keeps the process at ``most`` bytes by ending connections of the ``ports``."""
 
-    def __init__(self, accepted: AcceptedConnections, calls: Mapping[str, CallsOfConnection], most: int) -> None:
-        self._accepted = accepted
-        self._calls = calls
+    def __init__(self, most: int) -> None:
+        self.ports: list[FindHolders] = []
         self._most = most
         #: Higher than ``most`` while the process needs more for itself.
         self._bound = most
@@ -79,38 +90,43 @@ class MemoryWatch:
             used = resident_bytes()
             self._bound = max(self._most, min(self._bound, used + self._margin))
             if used > self._bound:
-                await self._make_room()
+                await self._make_room(used)
             await asyncio.sleep(min(max((self._bound - used) / _FASTEST, _SHORTEST_S), _LONGEST_S))
 
-    async def _make_room(self) -> None:
-        """Return what is free to the system, and end connections if that is not enough.
+    async def _make_room(self, used: int) -> None:
+        """Return what is free to the system, and end more and more connections while that is not enough.
 
-        If neither helps, the memory is that of the state or of the program around the node, and the bound rises.
+        If it does not help to end all, the memory is that of the state or of the program around the node.
         """
-        seen = []
-        for _ in range(_ATTEMPTS):
-            await asyncio.to_thread(_trim)
-            seen.append(resident_bytes())
-            if seen[-1] <= self._bound:
-                return
-            await asyncio.sleep(_SHORTEST_S if await self._end_heaviest(seen[-1]) else _PAUSE_S)
-        self._bound = min(seen) + self._margin
+        least = used
+        for part in _STEPS:
+            at_first = used
+            for _ in range(_LOOKS):
+                await asyncio.to_thread(_trim)
+                used = resident_bytes()
+                if used <= self._bound:
+                    return
+                least = min(least, used)
+                await self._end_heaviest(part * self._most, used)
+                if part and used > at_first + self._margin:
+                    break
+                await asyncio.sleep(_SHORTEST_S)
+            gc.collect()  # what has ended may be part of a cycle, and a node collects old ones rarely
+        self._bound = least + self._margin
         text = "the process needs %(own)d MiB for itself, and the limit is %(most)d: raise --memory"
-        logger.warning(text, {"own": min(seen) // 2**20, "most": self._most // 2**20})
+        logger.warning(text, {"own": least // 2**20, "most": self._most // 2**20})
 
-    async def _end_heaviest(self, used: int) -> bool:
-        """End the connections that hold the most; returns whether there were any."""
-        ended = heaviest(await self._accepted.among(self._accepted.handles()), self._calls)
-        for connection in ended:
-            self._accepted.end(connection)
+    async def _end_heaviest(self, allowed: float, used: int) -> None:
+        ended = heaviest([holder for find in self.ports for holder in await find()], allowed)
+        for holder in ended:
+            holder.end()
         if ended:
-            fields = {"count": len(ended), "host": ended[0].peer[0], "used": used // 2**20, "most": self._most // 2**20}
+            sizes = {"used": used // 2**20, "most": self._most // 2**20}
             text = (
-                "ended %(count)d connections that hold the most memory, one of them from %(host)s: the node has "
+                "ended %(count)d connections that hold the most memory, one of them of %(client)s: the node has "
                 "%(used)d MiB, and the limit is %(most)d (--memory)"
             )
-            logger.warning(text, fields)
-        return bool(ended)
+            logger.warning(text, {"count": len(ended), "client": ended[-1].client, **sizes})
 
 
 def _trim() -> None:

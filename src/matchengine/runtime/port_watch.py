@@ -1,4 +1,4 @@
-"""Protects a node from what clients can do to its gRPC port before any limit of a call applies."""
+"""Protects a node from what clients can do to its ports before any limit of a call applies."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from matchengine.engine import EngineStatus
 from matchengine.runtime.accepted_connections import AcceptedConnections
 from matchengine.runtime.connection_limit import ConnectionLimit
 from matchengine.runtime.flood_watch import FloodWatch
+from matchengine.runtime.grpc_holders import grpc_holders
 from matchengine.runtime.held_hosts import HeldHosts
-from matchengine.runtime.memory_watch import MemoryWatch
+from matchengine.runtime.memory_watch import FindHolders, MemoryWatch
 from matchengine.security.open_calls import OpenCalls
 
 logger = logging.getLogger(__name__)
@@ -24,27 +25,53 @@ logger = logging.getLogger(__name__)
 _RETRY_S: Final = 5.0
 
 
-async def watch_port(
-    port: int, config: NodeConfig, calls: OpenCalls, status: Callable[[], Awaitable[EngineStatus]]
-) -> None:
-    """Run all watches over the connections at ``port``, which is bound, until this is cancelled."""
+class PortWatch:
+    """The watches of the node with this ``config`` and ``status``.  Each method runs until it is cancelled."""
 
-    async def peers() -> list[str]:
-        return [server.address for server in (await status()).configuration.servers if server.id != config.id]
+    def __init__(self, config: NodeConfig, status: Callable[[], Awaitable[EngineStatus]]) -> None:
+        self._config = config
+        self._status = status
+        self._memory = MemoryWatch(config.memory * 2**20)
 
-    with AcceptedConnections(port) as accepted, closing(HeldHosts(accepted)) as held:
-        floods = FloodWatch(accepted, held)
-        watches: list[Callable[[], Awaitable[None]]] = [
-            ConnectionLimit(accepted, held, config.connections).keep,
-            floods.keep,
-            partial(floods.end_reported, calls.next_flood),
-            partial(held.spare, peers),
-        ]
-        if config.memory:
-            watches.append(MemoryWatch(accepted, calls.by_connection, config.memory * 2**20).keep)
-        async with asyncio.TaskGroup() as running:
-            for watch in watches:
-                running.create_task(_keep_running(watch))
+    async def over_memory(self) -> None:
+        """Keep the process within its memory, if that has a limit."""
+        if self._config.memory:
+            await _keep_running(self._memory.keep)
+
+    async def over_grpc(self, port: int, calls: OpenCalls) -> None:
+        """Watch the connections at ``port``, which is bound."""
+        with AcceptedConnections(port) as accepted, closing(HeldHosts(accepted)) as held:
+            floods = FloodWatch(accepted, held)
+            await self._run(
+                partial(grpc_holders, accepted, calls, has_certificates=bool(self._config.tls)),
+                ConnectionLimit(accepted, held, self._config.connections).keep,
+                floods.keep,
+                partial(floods.end_reported, calls.given_up.next),
+                partial(held.spare, self._peers),
+            )
+
+    async def over_order_entry(self, port: int, holders: FindHolders, next_flood: Callable[[], Awaitable[str]]) -> None:
+        """The same for the ``holders`` of binary order entry; ``next_flood()`` names a host to hold."""
+        with AcceptedConnections(port) as accepted, closing(HeldHosts(accepted)) as held:
+            await self._run(
+                holders,
+                ConnectionLimit(accepted, held, self._config.connections, only_holds=True).keep,
+                partial(held.hold_reported, next_flood),
+                partial(held.spare, self._peers),
+            )
+
+    async def _run(self, holders: FindHolders, *watches: Callable[[], Awaitable[None]]) -> None:
+        self._memory.ports.append(holders)
+        try:
+            async with asyncio.TaskGroup() as running:
+                for watch in watches:
+                    running.create_task(_keep_running(watch))
+        finally:
+            self._memory.ports.remove(holders)
+
+    async def _peers(self) -> list[str]:
+        servers = (await self._status()).configuration.servers
+        return [server.address for server in servers if server.id != self._config.id]
 
 
 async def _keep_running(watch: Callable[[], Awaitable[None]]) -> None:

@@ -38,7 +38,7 @@ from matchengine.runtime.grpc_log import quiet_grpc
 from matchengine.runtime.measurements import MeasuredMachine, Measurements
 from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
-from matchengine.runtime.port_watch import watch_port
+from matchengine.runtime.port_watch import PortWatch
 from matchengine.runtime.session_limit import SessionLimit
 from matchengine.runtime.standstills import SHARE, Standstills, Turn
 from matchengine.security.call_limits import CallLimits
@@ -110,6 +110,7 @@ class RaftNode:
         self.request_memory = NodeMemory(config.request_memory * 2**20)
         #: Shares the event loop between clients.
         self.turns = FairTurns(config.quiet_share / 100)
+        self.port_watch = PortWatch(config, self.status)
         self._calls = OpenCalls()
         self._standstills = Standstills()
         self._copying = asyncio.Lock()
@@ -195,10 +196,11 @@ class RaftNode:
             raise OSError(await asyncio.to_thread(bind_failure, field, address)) from error
 
     def _limit_connections(self, address: str) -> None:
-        """Binary order entry has its own limit.  With HashiCorp's engine, clients are connected to its process."""
+        """With HashiCorp's engine, clients are connected to its process, which has watches of its own."""
+        self.run_until_stopped(self.port_watch.over_memory())
         port = address.rpartition(":")[2]
         if port.isdigit():
-            self.run_until_stopped(watch_port(int(port), self.config, self._calls, self.status))
+            self.run_until_stopped(self.port_watch.over_grpc(int(port), self._calls))
 
     async def stop(self) -> None:
         """Hand leadership over if possible, then stop; does nothing if the node does not run."""

@@ -23,6 +23,7 @@ from matchengine.security.fair_turns import TURNS, FairTurns
 from matchengine.security.identity import AccessRole, Identity, parse_identity
 from matchengine.security.method_roles import LeastRole, least_role
 from matchengine.security.open_calls import OpenCalls, counting
+from matchengine.security.young_garbage import YoungGarbage
 
 CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
@@ -31,6 +32,9 @@ Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
 
 #: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
 _CALLER_KEY: Final = "matchengine-caller"
+
+#: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
+_REQUEST_S: Final = 10.0
 
 #: Where a handler has its method, by whether requests and responses are streams.
 _KINDS: Final = {
@@ -88,6 +92,7 @@ class Guard:
         self._limits = limits
         self._calls = calls
         self._turns = turns
+        self._garbage = YoungGarbage()
         self._services: set[str] = set()
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
@@ -102,10 +107,13 @@ class Guard:
         behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
 
         async def serve(requests: Any, context: CallContext) -> Any:
+            self._garbage.count_call()
             found = None if self._identify is None else self._identify(context)
             call = _Call(context, found, requests if handler.request_streaming else None)
             if call.connection:
-                self._calls.begin(call.connection)
+                self._calls.begin(call.connection, "" if found is None else call.client)
+            elif call.is_node:
+                self._calls.note_node(context.peer())
             try:
                 await self._admit(call, method, least)
                 return await behaviour(call.request, context)
@@ -130,16 +138,34 @@ class Guard:
     async def _admit(self, call: _Call, method: str, least: LeastRole) -> None:
         """Return when the call may be served; ends it otherwise."""
         try:
-            await call.read_request()
+            await self._read_request(call)
             await self._authorize(call, method, least)
             await self._count(call)
         except asyncio.CancelledError:
-            if call.connection:
-                self._calls.give_up(call.connection)
+            self._count_given_up(call)
             raise
         finally:
             if call.client:
                 self._turns.count(call.client)  # also a call that is not served takes time
+
+    async def _read_request(self, call: _Call) -> None:
+        """Read the request of a method that has one; ends the call if it does not come."""
+        if call.request is not None:
+            return
+        code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
+        try:
+            async with asyncio.timeout(_REQUEST_S):
+                call.request = await call.context.read()
+        except TimeoutError:
+            code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
+        if call.request is None or call.request is grpc.aio.EOF:
+            self._count_given_up(call)
+            await call.context.abort(code, text)
+
+    def _count_given_up(self, call: _Call) -> None:
+        if call.connection and not call.is_given_up:
+            call.is_given_up = True
+            self._calls.given_up.count(call.connection)
 
     async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
         """End the call if the role of its caller does not suffice."""
@@ -182,19 +208,13 @@ class _Call:
         self.context = context
         self.identity = identity
         self.request = request
-        is_node = identity is not None and identity.role is AccessRole.NODE
+        self.is_node = identity is not None and identity.role is AccessRole.NODE
         #: Both are ``""`` if there are no limits for them.
-        self.connection = "" if is_node else _connection(context)
-        self.client = self.connection if identity is None or is_node else str(identity)
+        self.connection = "" if self.is_node else _connection(context)
+        self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.
         self.counted_bytes: int | None = None
-
-    async def read_request(self) -> None:
-        """Read the only request; the call is cancelled if it has ended without one."""
-        if self.request is None:
-            self.request = await self.context.read()
-            if self.request is grpc.aio.EOF:
-                raise asyncio.CancelledError
+        self.is_given_up = False
 
 
 def _as_coroutine(behaviour: Any) -> Serve:

@@ -9,11 +9,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final, cast
 
 #: A handshake takes a few round trips.
 HANDSHAKE_S: Final = 5.0
+
+
+def host_of_peer(transport: asyncio.BaseTransport) -> str:
+    """The host at the other end of a connection; ``""`` if the connection has ended before it was accepted."""
+    peer = transport.get_extra_info("peername")
+    return str(peer[0]) if peer else ""
 
 
 class Handshakes:
@@ -21,7 +27,7 @@ class Handshakes:
 
     ``choose_context()`` has the TLS context of the next connection, which gets its protocol when its handshake is
     complete.  If there are more than ``most()`` handshakes, the oldest ones end: clients that are honest need theirs
-    only for a moment.
+    only for a moment.  ``on_failure(host)`` is called for each that is not completed.
     """
 
     def __init__(
@@ -29,7 +35,9 @@ class Handshakes:
         choose_context: Callable[[], ssl.SSLContext],
         make_protocol: Callable[[], asyncio.Protocol],
         most: Callable[[], int],
+        on_failure: Callable[[str], None] = lambda _: None,
     ) -> None:
+        self.on_failure = on_failure
         self.choose_context = choose_context
         self.make_protocol = make_protocol
         self._most = most
@@ -39,6 +47,10 @@ class Handshakes:
     def __call__(self) -> asyncio.Protocol:
         """The protocol of a new connection."""
         return _Handshake(self)
+
+    def under_way(self) -> Iterable[_Handshake]:
+        """The handshakes that have not ended."""
+        return self._open
 
     def add(self, handshake: _Handshake) -> None:
         """A client has connected."""
@@ -66,9 +78,11 @@ class _Handshake(asyncio.Protocol):
 
     def __init__(self, port: Handshakes) -> None:
         self._port = port
-        self._has_begun = False
+        self._has_begun = self._is_complete = False
+        self.host = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.host = host_of_peer(transport)
         try:
             self._socket = transport.get_extra_info("socket").dup()
         except OSError:
@@ -86,11 +100,14 @@ class _Handshake(asyncio.Protocol):
             await asyncio.get_running_loop().connect_accepted_socket(
                 self._port.make_protocol, self._socket, ssl=context, ssl_handshake_timeout=HANDSHAKE_S
             )
+            self._is_complete = True
 
     def _ended(self, _: asyncio.Task[None]) -> None:
         self._port.remove(self)
         if not self._has_begun:
             self._socket.close()
+        if not self._is_complete:
+            self._port.on_failure(self.host)
 
     def drop(self) -> None:
         """End the connection."""

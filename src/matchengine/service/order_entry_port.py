@@ -16,8 +16,10 @@ from matchengine.edge.request_errors import ForbiddenError
 from matchengine.edge.slices import SLICE_BYTES
 from matchengine.errors import BusyError
 from matchengine.runtime.connection_limit import most_connections
+from matchengine.runtime.memory_watch import Holder
 from matchengine.security.contexts import identity_in, server_contexts
-from matchengine.security.handshakes import Handshakes
+from matchengine.security.floods import Floods
+from matchengine.security.handshakes import Handshakes, host_of_peer
 from matchengine.security.identity import AccessRole, Identity
 from matchengine.security.request_memory import RequestMemory
 from matchengine.service.binary_order_entry import BinaryOrderEntry
@@ -32,6 +34,8 @@ logger = logging.getLogger(__name__)
 _REFUSED_CONNECTIONS: Final = 64
 #: Clients that connect at the same time, as after an election.
 _BACKLOG: Final = 1024
+#: About what a connection takes by itself, with the buffers of TLS.
+_OWN_BYTES: Final = 64 * 1024
 _LOOK_S: Final = 1.0
 #: How long the port waits for the end of its connections when it stops, in seconds.
 _CLOSE_S: Final = 3.0
@@ -56,9 +60,12 @@ class OrderEntryPort:
         self._address = address
         self._clients: set[_Client] = set()
         self._max_clients = most_connections(node.config.connections)
-        self._handshakes = (
-            Handshakes(server_contexts(node.tls), lambda: _Client(self), self._most_handshakes) if node.tls else None
-        )
+        #: Connections that end without a request, by host.  Each costs the event loop more than an order.
+        self._unused = Floods()
+        self._handshakes = None
+        if node.tls:
+            contexts = server_contexts(node.tls)
+            self._handshakes = Handshakes(contexts, lambda: _Client(self), self._most_handshakes, self._count_unused)
         self._server: asyncio.Server | None = None
         self._is_stopping = False
         node.on_leadership(self._leadership_changed)
@@ -75,6 +82,9 @@ class OrderEntryPort:
         except OSError as error:
             raise OSError(await asyncio.to_thread(bind_failure, "order_entry", self._address)) from error
         self._node.run_until_stopped(self._watch())
+        self._node.run_until_stopped(
+            self._node.port_watch.over_order_entry(int(port), self._holders, self._unused.next)
+        )
 
     async def stop(self) -> None:
         """See :class:`matchengine.runtime.raft_node.Endpoint`."""
@@ -99,6 +109,15 @@ class OrderEntryPort:
         for client in tuple(self._clients):
             client.look(now_s)
 
+    async def _holders(self) -> list[Holder]:
+        handshakes = () if self._handshakes is None else self._handshakes.under_way()
+        strangers = [Holder(each.host, _OWN_BYTES, each.drop) for each in handshakes]
+        return strangers + [client.holder() for client in self._clients]
+
+    def _count_unused(self, host: str) -> None:
+        if host:
+            self._unused.count(host)
+
     def _leadership_changed(self, leading: bool) -> None:
         if not leading:
             for client in tuple(self._clients):
@@ -120,6 +139,8 @@ class OrderEntryPort:
     def remove(self, client: _Client) -> None:
         """A connection has ended."""
         self._clients.discard(client)
+        if not client.connection.has_asked:
+            self._count_unused(client.host)
 
 
 class _Client(asyncio.Protocol):
@@ -129,7 +150,7 @@ class _Client(asyncio.Protocol):
         self._port = port
         self._loop = asyncio.get_running_loop()
         self.connection = OrderConnection(port.order_entry, self)
-        self._name = ""
+        self._name = self.host = ""
         self._watch = ConnectionWatch(self.connection, self._loop.time())
 
     # --- asyncio ---------------------------------------------------------------------------
@@ -137,6 +158,7 @@ class _Client(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._transport.set_write_buffer_limits(SLICE_BYTES)
+        self.host = host_of_peer(transport)
         for option in _SOCKET_OPTIONS:
             transport.get_extra_info("socket").setsockopt(*option)
         self._port.add(self)
@@ -216,6 +238,11 @@ class _Client(asyncio.Protocol):
             place = self._transport.get_extra_info("peername")
             logger.warning(text, {"client": entry.name_of(session_id), "address": place, "reason": reason})
             self.drop()
+
+    def holder(self) -> Holder:
+        """What the node holds for this connection."""
+        size = _OWN_BYTES + self.connection.held_bytes + self._transport.get_write_buffer_size()
+        return Holder(self.connection.caller or self.host, size, self.drop)
 
     def drop(self) -> None:
         """End the connection without a word."""
