@@ -73,6 +73,19 @@ def test_a_client_that_took_too_much_is_refused_alone(time):
     assert time.slept == [0.0] * 3
 
 
+@pytest.mark.parametrize(("seconds", "apart_s"), [(0.1, 1.0), (3.0, 5.0)])
+def test_snapshots_take_a_tenth_of_the_time_unless_they_are_long(time, seconds, apart_s):
+    async def scenario():
+        stops = Standstills()
+        CLIENT.set("ada")
+        for _ in range(3):
+            async with stops.turn() as turn:
+                turn.spend_on_snapshot(seconds)
+
+    asyncio.run(scenario())
+    assert time.slept[-1] == pytest.approx(apart_s)
+
+
 def test_a_long_snapshot_delays_other_snapshots_and_no_backup(time, monkeypatch, tmp_path):
     node = RaftNode(NodeConfig("a", "127.0.0.1:1", tmp_path, bootstrap=True), SessionMachine(RecordedExchange(1)))
 

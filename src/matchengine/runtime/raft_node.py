@@ -40,7 +40,7 @@ from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
 from matchengine.runtime.port_watch import PortWatch
 from matchengine.runtime.session_limit import SessionLimit
-from matchengine.runtime.standstills import SHARE, Standstills, Turn
+from matchengine.runtime.standstills import Standstills, Turn
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.fair_turns import FairTurns
 from matchengine.security.folder import TlsFolder
@@ -407,8 +407,7 @@ class RaftNode:
             try:
                 return (await outlast(self._asked(self._replica.snapshot))).index
             finally:
-                # Orders go on meanwhile, only slower: a client may have snapshots taken for half of the time.
-                turn.spend(SHARE * (time.monotonic() - began))
+                turn.spend_on_snapshot(time.monotonic() - began)
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
         """The applied index, and ``look()`` of :attr:`machine` at that index.

@@ -53,6 +53,10 @@ class Turn:
 
         return run
 
+    def spend_on_snapshot(self, seconds: float) -> None:
+        """Count the duration of a snapshot.  Orders go on meanwhile, but their syncs wait for its syncs."""
+        self.spend(min(seconds, SHARE * (seconds + _LONGEST_FOR_COPY_S)))
+
     def spend(self, seconds: float) -> None:
         """Count work."""
         self._due_s = max(self._due_s, time.monotonic()) + seconds / SHARE
