@@ -58,7 +58,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     and ``client_open_calls`` how many of these may be under way, streams included.  ``client_memory`` is how many MiB
     the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
     ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
-    client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the process may have before the node
+    client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
     ends the connections that hold the most.  0 means any number.
 
     ``quiet_share`` is the percentage of the time for which a busy client may have to give way to quiet ones.

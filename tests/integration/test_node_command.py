@@ -329,3 +329,12 @@ def test_nobody_there_is_an_environment_failure(matchengine):
     done = matchengine("cluster", "status", "--addresses", "127.0.0.1:1")
     assert done.code == 3
     assert "no answer" in done.out
+
+
+def test_the_warning_about_open_metrics_is_a_line_of_the_log(start_node):
+    port = free_addresses(1)[0].rpartition(":")[2]
+    # An address that this machine does not have: the node warns, and then cannot bind it.
+    node = start_node("nodeA", "--log", "json", "--metrics", f"192.0.2.1:{port}")
+    node.ended()
+    (line,) = (line for line in node.log.read_text().splitlines() if "no authentication" in line)
+    assert json.loads(line)["level"] == "warning"

@@ -9,7 +9,7 @@ from typing import Annotated, Final, Literal
 
 from cyclopts import App, Parameter
 
-from matchengine.cli.exits import Exit, complain
+from matchengine.cli.exits import Exit
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
@@ -126,7 +126,7 @@ def node(
     request_memory
         MiB that the requests of all clients may take while they have no answer; 0 for no limit.
     memory
-        MiB of the whole process, above which it ends the connections that hold the most; 0 for no limit.
+        MiB of the whole node, above which it ends the connections that hold the most; 0 for no limit.
     quiet_share
         Percent of the time for which a busy client may have to give way to quiet ones; 0 for never.
     trailing_entries
@@ -169,7 +169,8 @@ def node(
     require_fresh()
     logger.info("kernel of the exchange: %(kernel)s", {"kernel": describe()})
     if metrics and not is_loopback(metrics):
-        complain(f"anyone who can reach {metrics} can read the metrics: that port has no authentication")
+        text = "anyone who can reach %(address)s can read the metrics: that port has no authentication"
+        logger.warning(text, {"address": metrics})
     if until_eof:
         stop_at_eof()
     machine = SessionMachine(RecordedExchange(secrets.randbits(63), feed_memory * 2**20, feed_batches))
