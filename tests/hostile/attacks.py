@@ -22,7 +22,9 @@ from contextlib import aclosing, asynccontextmanager, suppress
 import grpc
 import msgspec
 
+from matchengine.bundles import MAX_MESSAGES
 from matchengine.client.exchange import ExchangeClient
+from matchengine.compression import compress
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_COMMANDS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.runtime.connection_limit import allow_files
@@ -361,6 +363,29 @@ async def unread_answers(target: Target) -> AsyncIterator[None]:
                         await stream.write(
                             pb.SubmitRequest(session_id=session, sequence=sequence, commands=commands, slices=True)
                         )
+            yield
+
+
+@attack("bundles that expand")
+async def bundles(target: Target) -> AsyncIterator[None]:
+    """Each message has a few KiB, and holds 16 full batches.  Their answers, a hundred times as large, are not read."""
+    cancels = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, MAX_COMMANDS)
+    cancels += COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 1, 69, 0, 0, 1, 0, 0) * MAX_COMMANDS
+    async with channel(target) as opened:
+        for name in itertools.count():
+            with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError, TimeoutError):
+                async with asyncio.timeout(1):
+                    opening = machine_pb2.OpenSessionRequest(client_name=f"bundles-{name % 50}")
+                    session = (await SessionsStub(opened).Open(opening)).session_id
+                    requests = (
+                        pb.SubmitRequest(session_id=session, sequence=n, packed=cancels, slices=True)
+                        for n in itertools.count(1)
+                    )
+                    blocks = (compress(request.SerializeToString()) for request in requests)
+                    stream = OrderEntryStub(opened).Stream()
+                    while True:
+                        bundle = itertools.islice(blocks, MAX_MESSAGES)
+                        await stream.write(pb.SubmitRequest(takes_bundles=True, bundle=bundle))
             yield
 
 
