@@ -20,6 +20,7 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import FLOATING, CommandType, OrdType, Peg, Side
 from matchengine.levels import Levels
 from matchengine.raft.types import Entry
+from matchengine.replica.warm_memory import warm_memory
 from matchengine.runtime.run_node import keep_freed_memory
 from matchengine.sessions import (
     SessionLimits,
@@ -132,16 +133,15 @@ def median_ns(parts: list[Callable[[], int]], commands: int) -> float:
 
 
 def freeze(engine: MatchingEngine) -> None:
-    """Print how long the copies for a snapshot take, for the first time and again."""
-    found = []
-    for _ in range(2):
+    """Print how long entries wait for a snapshot, for the first one and the next, and what a node does before each."""
+    for which in ("first", "next"):
         start = time.process_time_ns()
-        frozen = engine._kernel.freeze()
-        while frozen.copy_next():
-            pass
-        found.append((time.process_time_ns() - start) / 1e6)
-        del frozen
-    print(f"  frozen for a snapshot in {found[0]:.1f} ms, and for the next one in {found[1]:.1f} ms", flush=True)
+        warm_memory(engine.bytes_to_copy())
+        warmed = time.process_time_ns()
+        chunks = engine.snapshot()
+        before, frozen = (warmed - start) / 1e6, (time.process_time_ns() - warmed) / 1e6
+        del chunks
+        print(f"  {which} snapshot: frozen in {frozen:.1f} ms, after {before:.1f} ms beside the orders", flush=True)
 
 
 class Echo:

@@ -56,6 +56,10 @@ class ExchangeStateMachine:
         """See :meth:`MatchingEngine.snapshot`."""
         return self.engine.snapshot()
 
+    def bytes_to_copy(self) -> int:
+        """See :meth:`MatchingEngine.bytes_to_copy`."""
+        return self.engine.bytes_to_copy()
+
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :meth:`MatchingEngine.restore`."""
         self.engine.restore(chunks)

@@ -133,6 +133,20 @@ def begin_state_hash(machine: object) -> Callable[[], bytes]:
     return lambda: digest
 
 
+@runtime_checkable
+class Copying(Protocol):
+    """A machine whose ``snapshot`` copies a large state.  A node gets the memory ready before it stops for that."""
+
+    def bytes_to_copy(self) -> int:
+        """About how many bytes ``snapshot`` would allocate now."""
+        ...
+
+
+def bytes_to_copy(machine: object) -> int:
+    """As :class:`Copying`, for any machine; 0 if it does not say."""
+    return machine.bytes_to_copy() if isinstance(machine, Copying) else 0
+
+
 # --- checks --------------------------------------------------------------------------------
 
 

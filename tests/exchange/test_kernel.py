@@ -499,6 +499,7 @@ def test_orders_are_copied_for_a_snapshot_one_array_at_a_time():
         return [each for part in (frozen, *frozen.queues) for each in vars(part).values() if isinstance(each, kinds)]
 
     live = kept = arrays()
+    assert engine.bytes_to_copy() == sum(memoryview(array).nbytes for array in live)
     while frozen.copy_next():
         before, kept = kept, arrays()
         assert sum(one is not other for one, other in zip(before, kept, strict=True)) == 1

@@ -313,6 +313,29 @@ def test_a_snapshot_that_is_due_is_told_once_until_it_is_taken():
     assert due == [2, 6]
 
 
+def test_entries_are_applied_while_the_memory_for_a_large_snapshot_is_made_ready(monkeypatch):
+    warmed = []
+    monkeypatch.setattr(applier, "warm_memory", warmed.append)
+    monkeypatch.setattr(Stepper, "bytes_to_copy", lambda _: 50_000_000, raising=False)
+    room = Room(entries=2)
+    for first in (1, 5):
+        for index in range(first, first + 4):
+            room.put(index, b"x")
+        assert room.room.applied == first + 3 and len(room.work) == 1
+        room.works()
+    assert warmed == [50_000_000] * 2 and [m.index for m in room.taken] == [4, 8]
+
+
+def test_a_large_snapshot_is_taken_at_the_index_that_the_owner_has_chosen(monkeypatch):
+    monkeypatch.setattr(Stepper, "bytes_to_copy", lambda _: 50_000_000, raising=False)
+    room = Room(on_due=lambda: None)
+    room.put(1, b"x")
+    room.room.capture(Result())
+    room.put(2, b"y")
+    room.works()
+    assert [m.index for m in room.taken] == [1]
+
+
 def test_a_snapshot_is_not_written_behind_a_stop():
     room = Room()
     room.put(1, b"x")

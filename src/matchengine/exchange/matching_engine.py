@@ -180,6 +180,10 @@ class MatchingEngine(BaseEngine):
         sessions = self.gateway_sessions.pack() if self.level > 3 else b""
         return _chain(header + sessions, self._state())
 
+    def bytes_to_copy(self) -> int:
+        """How much memory :meth:`snapshot` needs for its copies of the orders."""
+        return int(self._kernel.freeze().size())
+
     def _state(self) -> Iterator[bytes]:
         """The state at the time of this call, without the exchange time."""
         last_order_id, last_trade_id = self._kernel.counters()

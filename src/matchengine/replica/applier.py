@@ -22,7 +22,8 @@ from matchengine.raft.types import Configuration, Entry, EntryType, Index, Snaps
 from matchengine.replica.contracts import Worker
 from matchengine.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replica.waiting_reads import WaitingReads
-from matchengine.state_machine import Execution, Interruptible, StateMachine, answers_of
+from matchengine.replica.warm_memory import PIECE_BYTES, warm_memory
+from matchengine.state_machine import Execution, Interruptible, StateMachine, answers_of, bytes_to_copy
 from matchengine.storage.contracts import SnapshotStore
 
 OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
@@ -89,6 +90,9 @@ class Applier:
         self._more_asked = False
         self._looks: deque[_Look] = deque()
         self._reads = WaitingReads()
+        #: Whether the worker is getting the memory for the next snapshot, and whether it has done so.
+        self._warming = False
+        self._is_warm = False
         self._capturing = False
         self._persisting = False
         self._stopped = False
@@ -317,8 +321,27 @@ class Applier:
             self._on_due()
 
     def _begin_snapshot(self) -> None:
-        if not self.is_readable or self._capturing or self._persisting:
+        if not self.is_readable or self._warming or self._capturing or self._persisting:
             return
+        # With ``on_due``, the owner has chosen the index of the snapshot, so no entry may be applied before it.
+        size = 0 if self._is_warm or self._on_due is not None else bytes_to_copy(self._machine)
+        if size >= PIECE_BYTES:
+            self._warm(size)
+        else:
+            self._capture()
+
+    def _warm(self, size: int) -> None:
+        """Let the worker get the memory for a large snapshot while entries are still applied."""
+        self._warming = True
+
+        def warmed(_: Failure | None) -> None:
+            self._warming, self._is_warm = False, True
+            self._snapshot_if_due()
+
+        self._worker.run(lambda: warm_memory(size), warmed)
+
+    def _capture(self) -> None:
+        self._is_warm = False
         meta = SnapshotMeta(self.applied, self._applied_term, self._configuration, self._configuration_index)
         self._capturing = self._persisting = True
         self._start_counting()

@@ -134,6 +134,10 @@ class MeasuredMachine:
         """See :class:`matchengine.state_machine.StateMachine`."""
         return self._inner.snapshot()
 
+    def bytes_to_copy(self) -> int:
+        """See :class:`matchengine.state_machine.Copying`."""
+        return self._inner.bytes_to_copy()
+
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :class:`matchengine.state_machine.StateMachine`."""
         started = perf_counter_ns()

@@ -30,7 +30,15 @@ from matchengine.sessions.gathered import decode_commands
 from matchengine.sessions.gathered_execution import GatheredExecution
 from matchengine.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
-from matchengine.state_machine import Execution, Interruptible, StateMachine, answers_of, begin_state_hash, finish
+from matchengine.state_machine import (
+    Execution,
+    Interruptible,
+    StateMachine,
+    answers_of,
+    begin_state_hash,
+    bytes_to_copy,
+    finish,
+)
 
 
 class SessionInfo(msgspec.Struct, frozen=True, gc=False):
@@ -171,6 +179,10 @@ class SessionMachine:
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
         return snapshot_chunks(self._table, self.levels, self.inner.snapshot())
+
+    def bytes_to_copy(self) -> int:
+        """See :class:`matchengine.state_machine.Copying`."""
+        return bytes_to_copy(self.inner)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Replace table and inner state; raises ValueError for anything but a session snapshot."""

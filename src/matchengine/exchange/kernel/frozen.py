@@ -10,7 +10,7 @@ from mypy_extensions import i32, i64, u8
 
 from matchengine.exchange.kernel.books import Books
 from matchengine.exchange.kernel.frozen_queues import FrozenQueues
-from matchengine.exchange.kernel.order_pool import ACCOUNT
+from matchengine.exchange.kernel.order_pool import ACCOUNT, OrderPool
 
 #: Small enough that writing, hashing or reading one never keeps other threads waiting.
 ORDERS_PER_BLOCK: Final = 4096
@@ -41,7 +41,8 @@ class FrozenBooks:
         #: The books, the waiting stops, the agenda, and the trailing stops.
         self.queues: Final = [
             FrozenQueues(books.orders, books.levels, last_side),
-            FrozenQueues(books.orders, books.stops, last_side),
+            # The links of all orders are copied a second time only if there may be stops.
+            FrozenQueues(books.orders if books.outside != 0 else OrderPool(), books.stops, last_side),
             FrozenQueues(books.agenda.entries, books.agenda.times, 3),
             FrozenQueues(books.trailing.entries, books.trailing.marks, last_side),
         ]
@@ -54,6 +55,13 @@ class FrozenBooks:
         self.level: i64 = books.command.level
         #: Which of the queues is being read.
         self.part: i64 = 0
+
+    def size(self) -> i64:
+        """The bytes of all copies."""
+        size: i64 = 44 * len(self.leaves) + 40 * len(self.display) + 8 * len(self.ending) + 16 * len(self.trailing)
+        for queues in self.queues:
+            size += 4 * len(queues.links) + 16 * len(queues.key) + 4 * len(queues.best)
+        return size
 
     def copy_next(self) -> bool:
         """Copy one more array; False when all of them are copies."""
