@@ -70,7 +70,7 @@ kernel: $(COMPILED) ## Compile the matching kernel if its source has changed
 
 # Python prefers the compiled module to the source beside it, so every target that runs code has to compile first.
 # New packages alone are no reason to compile again, unless the kernel cannot be loaded with them.
-$(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py)
+$(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py $(KERNEL)/*.pyx $(KERNEL)/*.pxd)
 	@if [[ "$?" != "$(STAMP)" ]] || ! $(BIN)/python -c "import matchengine.exchange.kernel.kernel"; then \
 		echo "make: compiling the matching kernel, which takes one to two minutes ..." && rm -f $(KERNEL)/*.so && \
 		$(BIN)/python setup.py --quiet build_ext --inplace; \

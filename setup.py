@@ -1,4 +1,4 @@
-"""Compiles the matching kernel with mypyc; everything else is in pyproject.toml.
+"""Compiles the matching kernel with mypyc, and its fast path with Cython; everything else is in pyproject.toml.
 
 If it cannot be compiled (no C compiler, no Python headers), the build continues, and the kernel runs as plain Python,
 which is slower.  ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the
@@ -18,7 +18,8 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 KERNEL = Path("src/matchengine/exchange/kernel")
-GROUP = "matchengine.exchange.kernel.native"
+PACKAGE = "matchengine.exchange.kernel"
+GROUP = f"{PACKAGE}.native"
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
 #: Hash codes rely on overflows that wrap around.  The kernel exports no functions, so the compiler may inline them, and
 #: the kernel is a third faster.  With mypyc's own -O3 it is a few percent slower than with -O2.  Information for
@@ -31,6 +32,14 @@ LIMITS = {
     "inline-unit-growth": 300,
     "large-function-growth": 400,
 }
+#: As one function and without vector instructions, the fast path is 2 % faster.  It uses little of mypyc's headers.
+FAST_PATH_FLAGS = [
+    "--param=max-inline-insns-single=3000",
+    "--param=large-function-insns=20000",
+    "-fno-tree-vectorize",
+    "-Wno-unused-variable",
+    "-Wno-unused-function",
+]
 #: Every access to an array can fail, and would take its code for that along into the processor's small cache for code.
 #: Where a call of one of these functions follows, the compiler puts the code elsewhere.
 RARE = """#include <Python.h>
@@ -41,6 +50,8 @@ extern void _Py_Dealloc(PyObject *) __attribute__((cold));
 #: Where mypyc adds the length to an index below 0, which then counts from the end of an array.  The kernel has no such
 #: index.  Without this case the code of an access is half as long, and a mistake is an IndexError.
 FROM_THE_END = re.compile(r"(cpy_r_\w+) = cpy_r_\w+ \+ cpy_r_\w+;(\n +cpy_r_\w+ = \(uint64_t\)\1 < \(uint64_t\))")
+#: The definition of a number in a module of the kernel.
+CONSTANT = re.compile(r"^(\w+): Final = (-?\d\w*)(?:  #.*)?$", re.MULTILINE)
 
 
 def extensions(folder: str) -> list[Extension]:
@@ -48,10 +59,10 @@ def extensions(folder: str) -> list[Extension]:
     if COMPILE == "0":
         return []
     if COMPILE == "copy":
-        package = ".".join(KERNEL.parts[1:])
-        return [Extension(f"{package}.{path.name.partition('.')[0]}", [str(path)]) for path in compiled()]
+        return [Extension(f"{PACKAGE}.{path.name.partition('.')[0]}", [str(path)]) for path in compiled()]
     try:
-        from mypyc.build import mypycify  # noqa: PLC0415 - it may be missing
+        from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
+        from mypyc.build import mypycify  # noqa: PLC0415 - as above
     except ImportError as error:
         give_up(error)
         return []
@@ -62,14 +73,35 @@ def extensions(folder: str) -> list[Extension]:
     built = mypycify([*options, *modules], group_name=GROUP, target_dir=folder, include_runtime_files=False)
     code = Path(built[0].sources[0])
     code.write_text(FROM_THE_END.sub(r"\1 = -1;\2", code.read_text(encoding="utf-8")), encoding="utf-8")
-    for extension in built:
-        extension.optional = COMPILE != "1"
     # All share one list of flags.  The last ones count, so those of the user are repeated behind mypyc's.
     rare = Path(folder, "rare.h")
     rare.write_text(RARE, encoding="ascii")
     limits = [part for name, value in LIMITS.items() for part in ("--param", f"{name}={value}")]
     built[0].extra_compile_args += [*FLAGS, *limits, "-include", str(rare), *os.environ.get("CFLAGS", "").split()]
+    write_constants(code.parent)
+    built[1:1] = cythonize([fast_path(built[0])], include_path=[folder, "src"], build_dir=folder, quiet=True)
+    for extension in built:
+        extension.optional = COMPILE != "1"
     return built
+
+
+def write_constants(package: Path) -> None:
+    """Declare the constants of each module for Cython, as far as they fit into an enum, so that they exist once."""
+    for module in KERNEL.glob("*.py"):
+        found = CONSTANT.findall(module.read_text(encoding="utf-8"))
+        lines = [f"    {name} = {value}\n" for name, value in found if abs(int(value, 0)) < 2**31]
+        if lines:
+            (package / f"{module.stem}.pxd").write_text("cdef enum:\n" + "".join(lines), encoding="ascii")
+
+
+def fast_path(kernel: Extension) -> Extension:
+    """The fast path, which includes the header of the structs that mypyc has made for ``kernel``."""
+    return Extension(
+        f"{PACKAGE}.fast_path",
+        [str(KERNEL / "fast_path.pyx")],
+        include_dirs=[str(Path(kernel.sources[0]).parent), *kernel.include_dirs],
+        extra_compile_args=[*FLAGS, *FAST_PATH_FLAGS, *os.environ.get("CFLAGS", "").split()],
+    )
 
 
 def compiled() -> list[Path]:

@@ -131,8 +131,8 @@ def deep_quote(engine: MatchingEngine) -> None:
 class TimedKernel:
     """A kernel of which every slice of a restore is measured."""
 
-    def __init__(self, seed: int, is_recorded: bool, pieces: Pieces) -> None:
-        self._kernel = Kernel(seed, is_recorded)
+    def __init__(self, kernel: Kernel, pieces: Pieces) -> None:
+        self._kernel = kernel
         self._pieces = pieces
 
     def load(self, instrument: int, are_stops: bool, block: bytes) -> None:
@@ -160,7 +160,7 @@ def snapshots(engine: MatchingEngine) -> None:
     for pieces in (freezing, encoding, hashing):
         pieces.show()
     restoring, copy = Pieces("restore a slice"), MatchingEngine()
-    with patch("matchengine.exchange.matching_engine.Kernel", lambda *made_with: TimedKernel(*made_with, restoring)):
+    with patch("matchengine.exchange.matching_engine.Kernel", lambda *given: TimedKernel(Kernel(*given), restoring)):
         copy.restore(chunks)
     restoring.show()
     if copy.state_hash() != engine.state_hash():

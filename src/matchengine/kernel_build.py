@@ -11,6 +11,7 @@ from matchengine.exchange.matching_engine import IS_COMPILED
 _FOLDER = Path(kernel.__file__).parent
 #: Exists in a source checkout only.
 _SETUP = _FOLDER.parents[3] / "setup.py"
+_SOURCES = (".py", ".pyx", ".pxd")
 
 
 def describe() -> str:
@@ -26,7 +27,7 @@ def is_stale() -> bool:
     if not (_SETUP.exists() and IS_COMPILED):
         return False
     compiled = min(file.stat().st_mtime for file in _FOLDER.glob("*.so"))
-    return any(file.stat().st_mtime > compiled for file in _FOLDER.glob("*.py"))
+    return any(file.stat().st_mtime > compiled for file in _FOLDER.iterdir() if file.suffix in _SOURCES)
 
 
 def require_fresh() -> None:

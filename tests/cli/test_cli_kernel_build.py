@@ -37,6 +37,12 @@ def test_a_source_that_is_newer_is_noticed_and_its_commands_refused(checkout, ca
     assert capsys.readouterr().err == "matchengine: the compiled kernel is older than its source; run make kernel\n"
 
 
+@pytest.mark.parametrize("name", ["fast_path.pyx", "fast_state.pxd"])
+def test_a_newer_source_of_the_fast_path_is_noticed(checkout, name):
+    (checkout / name).touch()
+    assert kernel_build.is_stale()
+
+
 def test_one_old_module_among_new_ones_is_noticed(checkout):
     (checkout / "orders.so").touch()
     assert not kernel_build.is_stale()

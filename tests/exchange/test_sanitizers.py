@@ -16,18 +16,22 @@ from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
-#: One of the compiled modules has all the code.  The others only give it names, so the usual ones will do.
-CODE = "native__mypyc"
+#: The first two compiled modules have all the code.  The others only give it names, so the usual ones will do.
+CODE = ("native__mypyc*.so", "fast_path*.so")
 BUILD = """
 import runpy, setuptools
 setup = setuptools.setup
-setuptools.setup = lambda **options: setup(**{**options, "ext_modules": options["ext_modules"][:1]})
+setuptools.setup = lambda **options: setup(**{**options, "ext_modules": options["ext_modules"][:2]})
 runpy.run_path("setup.py")
 """
 SEEDS = range(60)
+#: For the fast path, which checks no index.  MATCHENGINE_FAST_PATH_SEEDS asks for a longer run.
+FAST_SEEDS = range(int(os.environ.get("MATCHENGINE_FAST_PATH_SEEDS", "10")))
 PROGRAM = """
+from fast_path_batches import compare_builds
 from random_batches import answers_hash
 from matchengine.exchange.matching_engine import MatchingEngine
+assert sum(compare_builds(seed)["commands"] for seed in {FAST_SEEDS}) > 1000
 print(*(answers_hash(MatchingEngine, seed, 40) for seed in {SEEDS}))
 """
 
@@ -53,9 +57,7 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
         pytest.skip("gcc's libasan is not installed")
     for name in ("setup.py", "pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, tmp_path)
-    shutil.copytree(
-        ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns(f"{CODE}*", "__pycache__", "*.egg-info")
-    )
+    shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns(*CODE, "__pycache__", "*.egg-info"))
     # No optimization, because compiling takes longer than the test.
     flags = {"CFLAGS": f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined", "LDFLAGS": SANITIZERS}
     subprocess.run(
@@ -65,7 +67,7 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
         check=True,
     )
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM.format(SEEDS=SEEDS)],
+        [sys.executable, "-c", PROGRAM.format(SEEDS=SEEDS, FAST_SEEDS=FAST_SEEDS)],
         env=os.environ
         | {
             "PYTHONPATH": os.pathsep.join(map(str, (tmp_path / "src", HERE))),

@@ -22,6 +22,8 @@ SOURCE, MODULE = f"{KERNEL}/kernel.py", f"{KERNEL}/kernel.so"
     [
         ("kernel", INSTALLED, True),
         ("kernel", (*INSTALLED, MODULE), False),
+        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_path.pyx"), True),
+        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_state.pxd"), True),
         ("demo", INSTALLED[:1], False),
         ("demo", (*INSTALLED, MODULE, SOURCE), True),
     ],

@@ -40,6 +40,10 @@ from matchengine.exchange.types import FLOATING, MAX_INT64, Limit, Phase, Reason
 
 #: Whether the kernel is compiled.  If not, its results are the same, and it is more than a hundred times slower.
 IS_COMPILED: Final = not isinstance(Kernel.step, FunctionType)
+# The fast path works on the structs of the compiled kernel, and is compiled with it.
+if IS_COMPILED:
+    from matchengine.exchange.kernel import fast_path
+_FAST_PATH: Final = fast_path.run if IS_COMPILED else None
 #: Work per step: this many fills, or a quarter as many commands.  It takes 1 to 2 ms, or several if every order is in
 #: another part of the memory.  A batch of 1,000 orders nearly always fits, because a node pauses between steps.
 _WORK: Final = 5120 if IS_COMPILED else 512
@@ -68,7 +72,7 @@ class MatchingEngine(BaseEngine):
         self._kernel = self._new_kernel(level)
 
     def _new_kernel(self, level: int) -> Kernel:
-        kernel = Kernel(self._seed, self._is_recorded)
+        kernel = Kernel(self._seed, self._is_recorded, _FAST_PATH)
         kernel.set_level(level)
         return kernel
 

@@ -22,20 +22,11 @@ FIELDS: Final = 5
 
 @final
 class DayStatistics:
-    """Days end at midnight, UTC.
-
-    The numbers of the instrument that trades are here, and go into the array when another one does: most trades follow
-    one in the same instrument.
-    """
+    """Days end at midnight, UTC.  The numbers of an earlier day stay until their instrument trades again."""
 
     def __init__(self) -> None:
         self.values: vec[i64] = vec[i64]([0] * FIELDS)
         self.today: i64 = 0
-        self.instrument: i64 = 0
-        self.open: i64 = 0
-        self.high: i64 = 0
-        self.low: i64 = 0
-        self.volume: i64 = 0
 
     def open_book(self) -> None:
         """Make room for the next instrument."""
@@ -46,63 +37,41 @@ class DayStatistics:
 
     def begin(self, time: i64) -> None:
         """Note the exchange's time."""
-        if time // A_DAY != self.today:
-            # Before the day changes: the array notes to which one the numbers belong.
-            self.settle()
-            self.today = time // A_DAY
+        self.today = time // A_DAY
 
     def add(self, instrument: i64, price: i64, quantity: i64) -> None:
         """Add trades at one price."""
-        if instrument != self.instrument:
-            self._turn_to(instrument)
+        values, at = self.values, FIELDS * instrument
+        if values[at + DAY] != self.today:
+            values[at + DAY] = self.today
+            values[at + OPEN] = 0
+            values[at + VOLUME] = 0
         # No trade has the price 0, so this is the first one of the day.
-        if self.open == 0:
-            self.open = price
-            self.high = price
-            self.low = price
-        elif price > self.high:
-            self.high = price
-        elif price < self.low:
-            self.low = price
+        if values[at + OPEN] == 0:
+            values[at + OPEN] = price
+            values[at + HIGH] = price
+            values[at + LOW] = price
+        elif price > values[at + HIGH]:
+            values[at + HIGH] = price
+        elif price < values[at + LOW]:
+            values[at + LOW] = price
         # The quantity of a day stays at the highest number that there is.
-        if (self.volume < HALF and quantity < HALF) or quantity <= MAX_INT64 - self.volume:
-            self.volume += quantity
+        volume = values[at + VOLUME]
+        if (volume < HALF and quantity < HALF) or quantity <= MAX_INT64 - volume:
+            values[at + VOLUME] = volume + quantity
         else:
-            self.volume = MAX_INT64
+            values[at + VOLUME] = MAX_INT64
 
     def forget(self) -> None:
         """Begin as on a day without trades."""
-        self.settle()
         at: i64 = 0
         end: i64 = len(self.values)
         while at < end:
             self.values[at] = 0
             at += 1
 
-    def settle(self) -> None:
-        """Write everything into the array."""
-        self._turn_to(0)
-
-    def _turn_to(self, instrument: i64) -> None:
-        values, at = self.values, FIELDS * self.instrument
-        if self.instrument != 0:
-            values[at + DAY] = self.today
-            values[at + OPEN] = self.open
-            values[at + HIGH] = self.high
-            values[at + LOW] = self.low
-            values[at + VOLUME] = self.volume
-        at = FIELDS * instrument
-        # The numbers of an earlier day stay in the array until the instrument trades again.
-        is_today = instrument != 0 and values[at + DAY] == self.today
-        self.instrument = instrument
-        self.open = values[at + OPEN] if is_today else 0
-        self.high = values[at + HIGH] if is_today else 0
-        self.low = values[at + LOW] if is_today else 0
-        self.volume = values[at + VOLUME] if is_today else 0
-
     def of_today(self, instrument: i64) -> tuple[int, int, int, int]:
         """Open, high, low and volume; all 0 without a trade."""
-        self.settle()
         at = FIELDS * instrument
         if self.values[at + DAY] != self.today:
             return 0, 0, 0, 0
@@ -115,7 +84,6 @@ class DayStatistics:
 
     def copy(self, instrument: i64, to: i64, units: Units) -> None:
         """Give another instrument the same numbers, in its units."""
-        self.settle()
         values, at, new = self.values, FIELDS * instrument, FIELDS * to
         values[new + DAY] = values[at + DAY]
         values[new + OPEN] = units.near(values[at + OPEN], TICKS)
@@ -125,7 +93,6 @@ class DayStatistics:
 
     def pack(self) -> bytes:
         """The numbers of all instruments that have traded today, as snapshots have them."""
-        self.settle()
         out = BytesWriter()
         at: i64 = FIELDS
         end: i64 = len(self.values)

@@ -54,6 +54,8 @@ class InstrumentRules:
     def __init__(self, is_recorded: bool) -> None:
         #: The value of a rule is at RULES * instrument + rule.
         self.values: vec[i64] = vec[i64]([0] * RULES)
+        #: How many values of each instrument are not 0.
+        self.counts: vec[i32] = vec[i32]([0])
         #: Whether any rule was ever set.  Without rules, an order costs one comparison here.
         self.is_used: bool = False
         #: Whether any instrument was ever anonymous.
@@ -70,6 +72,7 @@ class InstrumentRules:
     def open_book(self) -> None:
         """Make room for the next instrument."""
         self.steps.open_book()
+        self.counts = append(self.counts, 0)
         rule: i64 = 0
         while rule < RULES:
             self.values = append(self.values, 0)
@@ -82,6 +85,8 @@ class InstrumentRules:
 
     def set(self, instrument: i64, rule: i64, value: i64) -> None:
         """Set a rule without any effect on the rest."""
+        if (value != 0) != (self.get(instrument, rule) != 0):
+            self.counts[instrument] += 1 if value != 0 else -1
         self.values[RULES * instrument + rule] = value
         self.is_used = True
         if rule == ANONYMOUS and value != 0:

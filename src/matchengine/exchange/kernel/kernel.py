@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, final
 
 from mypy_extensions import i64
@@ -34,11 +35,11 @@ class Kernel:
 
     Numbers that are unsigned in the layout go in and come out as signed ones of the same bits.  An exception out
     of :meth:`open_book`, :meth:`step` or :meth:`finish` (only a failed allocation can cause one) leaves the books
-    unusable: every later call raises RuntimeError.
+    unusable: every later call raises RuntimeError.  The arguments are those of :class:`Matching`.
     """
 
-    def __init__(self, seed: i64, is_recorded: bool) -> None:
-        self._books: Final = Matching(seed, is_recorded)
+    def __init__(self, seed: i64, is_recorded: bool, fast_path: Callable[[Matching], None] | None) -> None:
+        self._books: Final = Matching(seed, is_recorded, fast_path)
         self._restoring: Final = Restoring(self._books)
         self._price: Final = AuctionPrice(self._books)
         #: Whether a change has ended in the middle, with an exception.

@@ -34,3 +34,8 @@ def add_i32(array: vec[i32], number: i32) -> vec[i32]:
         numbers: Iterable[i32] = array
         array = vec[i32](numbers, capacity=_ROOM_I32)
     return append(array, number)
+
+
+def spare_slots(slots: i64) -> i64:
+    """How many slots a pool of this size gets before they are needed: a sixteenth, and at most 64."""
+    return slots >> 4 if slots < 1024 else 64

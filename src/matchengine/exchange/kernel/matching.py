@@ -16,10 +16,12 @@ Side, order type and time in force of the amendments are ignored: the order's ow
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, final
 
 from mypy_extensions import i32, i64
 
+from matchengine.exchange.kernel.account_checks import fault_of_account
 from matchengine.exchange.kernel.account_timers import AccountTimers
 from matchengine.exchange.kernel.auction import Auction
 from matchengine.exchange.kernel.codes import (
@@ -102,14 +104,25 @@ from matchengine.exchange.kernel.unseen_orders import FOR_CLOSE
 
 #: How many fills a command counts as.
 COMMAND_WORK: Final = 4
+#: Each call in which the fast path can do nothing makes the pause before the next one longer, up to so many commands.
+_MAX_PAUSE: Final = 16
 
 
 @final
 class Matching(OrderPrices):
-    """Executes the commands of a batch one after the other."""
+    """Executes the commands of a batch one after the other.
 
-    def __init__(self, seed: i64, is_recorded: bool) -> None:
+    ``fast_path`` is the function ``run`` of fast_path.pyx, or None.  Results are the same with and without it.
+    """
+
+    def __init__(self, seed: i64, is_recorded: bool, fast_path: Callable[[Matching], None] | None) -> None:
         super().__init__(seed, is_recorded)
+        self.fast_path: Final = fast_path
+        #: The work that is left for the fast path, and how many commands are executed here before it is called again.
+        self.budget: i64 = 0
+        self.pause: i64 = 0
+        #: How many of its last calls have done nothing.
+        self.misses: i64 = 0
         #: The batch, where its next record begins, where it ends, and the position of the next command.
         self.batch: bytes = b""
         self.at: i64 = 0
@@ -133,6 +146,7 @@ class Matching(OrderPrices):
         self.at = at
         self.end_of_batch = len(batch)
         self.position = 0
+        self.pause = 0
         self.time = time
         self.statistics.begin(time)
         # The last batch may have ended with terms for a command that never came.
@@ -176,6 +190,10 @@ class Matching(OrderPrices):
                 return True
             if budget <= 0:
                 return False
+            if self.pause <= 0 and self._allows_fast_path():
+                budget = self._run_fast_path(budget)
+                continue
+            self.pause -= 1
             budget -= COMMAND_WORK
             self.command.read(self.batch, self.at)
             self.reports.command = self.position << 32
@@ -183,6 +201,32 @@ class Matching(OrderPrices):
             self.position += 1
             self._execute()
             self.reports.make_room()
+
+    def _allows_fast_path(self) -> bool:
+        """Whether a plain command has no effect but on its book.  The fast path checks the command and its book."""
+        if self.outside != 0 or self.ledger.limits.is_used or self.ledger.is_on or self.is_crowded:
+            return False
+        return not self.command.has_terms and self.command.level != 0 and self.fast_path is not None
+
+    def _run_fast_path(self, budget: i64) -> i64:
+        """Let the fast path execute commands as long as it can; what is left of the budget."""
+        assert self.fast_path is not None
+        # It allocates nothing, and stops where it would have to.
+        self.orders.make_room()
+        self.names.index.make_room()
+        self.levels.make_room()
+        # It numbers its own reports, so those before them have to be numbered.
+        self.reports.number()
+        self.budget = budget
+        self.fast_path(self)
+        # At least 1, because it has stopped at a command that it cannot execute.
+        self.misses = self.misses + 1 if self.budget == budget else 0
+        self.pause = 1 + (self.misses if self.misses < _MAX_PAUSE else _MAX_PAUSE)
+        self.reports.make_room()
+        if self.taker != 0:
+            self.prevention = 0
+            self.start(self.taker, self.side, self.price, self.remainder, self.is_named)
+        return self.budget
 
     def _run_errand(self, budget: i64) -> i64:
         """Go on with what comes before the next command; what is left of the budget."""
@@ -381,27 +425,6 @@ class Matching(OrderPrices):
         elif c.way == BLOCKED and c.price != 0:
             self.mass_cancel.begin(c.account, 0, 0)
 
-    def _fault_of_account(self, side: i64, valued_at: i64, cum: i64, own: i64, is_new: bool) -> i64:
-        """The first limit that the account would break with an order that is valued at a price, or 0.
-
-        ``cum`` is the part of the command's quantity that has traded, and is in the position already.  ``own`` is what
-        the order has open now.
-        """
-        ledger = self.ledger
-        if ledger.is_on:
-            self.reports.number()  # this books what came before in the batch
-        slot = self.sequences.accounts.find(self.command.account)
-        if slot == 0:
-            return 0
-        pair = ledger.positions.find(slot, side >> 1)
-        reason: i64 = 0
-        if pair != 0:
-            c = self.command
-            # Below level 3, the limit of the position holds for each order by itself.
-            others = ledger.positions.open(pair, side) - int(own) if c.level > 2 else 0
-            reason = ledger.positions.fault_of_order(pair, (side & 1) + 1, valued_at, c.quantity, cum, others)
-        return reason if reason != 0 else ledger.limits.fault_of_command(slot, self.time, is_new)
-
     # --- new orders --------------------------------------------------------------------------
 
     def _new(self) -> None:
@@ -454,7 +477,7 @@ class Matching(OrderPrices):
             return INVALID_PARTNER
         # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
         if self.ledger.limits.is_used:
-            reason = self._fault_of_account(side, valued_at, 0, 0, is_new=True)
+            reason = fault_of_account(self, side, valued_at, 0, 0, is_new=True)
             if reason != 0:
                 return reason
         return POST_ONLY_WOULD_TRADE if c.flags & POST_ONLY != 0 and self.would_trade(side, group) else 0
@@ -666,7 +689,7 @@ class Matching(OrderPrices):
             # A total contains what has been executed, and that is in the account's position already.
             cum = self.orders.cum[n] if c.flags & QUANTITY_IS_LEAVES == 0 else 0
             own = self.quantity_of(n)
-            reason = self._fault_of_account(side, self._valued_at(n, side), cum, own, is_new=False)
+            reason = fault_of_account(self, side, self._valued_at(n, side), cum, own, is_new=False)
             if reason != 0:
                 return reason
         if c.flags & POST_ONLY != 0 and not self.is_waiting(n) and self.would_trade(side, self.group_of(n)):

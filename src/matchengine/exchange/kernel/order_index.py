@@ -15,6 +15,9 @@ CODE: Final = 0
 NEXT: Final = 1
 #: A power of two.
 _OWNERS: Final = 4096
+#: The most buckets that there are beyond one for each order, and the most that are added at once.
+_SPARE_BUCKETS: Final = 65536
+_SPLITS: Final = 256
 
 
 @final
@@ -69,10 +72,7 @@ class OrderIndex:
     def add(self, n: i64, code: i64) -> None:
         """Enter order ``n`` under its id, and under its name with this hash code."""
         # Several may be missing, because orders that are filled at once never get here.
-        while n >= self.slots:
-            self.entries = add_i32(add_i32(self.entries, 0), 0)
-            self.next_numbered = add_i32(self.next_numbered, 0)
-            self.slots += 1
+        self._add_slots(n + 1)
         if self.count == self.buckets:
             self._split()
         self.count += 1
@@ -99,6 +99,25 @@ class OrderIndex:
         unlink(self.named, self.bucket(self.code(n)), entries, n, 2, NEXT)
         entries[2 * n + CODE] = i32(code)
         link(self.named, self.bucket(code), entries, 2 * n + NEXT, n)
+
+    def make_room(self) -> None:
+        """Grow with the pool of orders, for the fast path."""
+        slots = self.orders.slots
+        self._add_slots(slots)
+        # With four buckets for an order, most searches end at an empty one, as the processor predicts.  In large tables
+        # the time is that of cache misses, and memory matters more.
+        missing = (4 * slots if 3 * slots < _SPARE_BUCKETS else slots + _SPARE_BUCKETS) - self.buckets
+        if missing > _SPLITS:
+            missing = _SPLITS
+        while missing > 0:
+            self._split()
+            missing -= 1
+
+    def _add_slots(self, slots: i64) -> None:
+        while self.slots < slots:
+            self.entries = add_i32(add_i32(self.entries, 0), 0)
+            self.next_numbered = add_i32(self.next_numbered, 0)
+            self.slots += 1
 
     def _split(self) -> None:
         """Move to a new bucket of each table what belongs there by one more bit."""

@@ -7,7 +7,7 @@ from typing import Final, final
 from librt.vecs import vec
 from mypy_extensions import i32, i64
 
-from matchengine.exchange.kernel.long_arrays import add_i32, add_i64
+from matchengine.exchange.kernel.long_arrays import add_i32, add_i64, spare_slots
 
 #: Where the fields of order n are: ``places[2 * n + ACCOUNT]`` and ``links[2 * n + BEFORE]``.
 ACCOUNT: Final = 0
@@ -56,6 +56,18 @@ class OrderPool:
         """Give slot ``n`` back."""
         self.links[2 * n + BEHIND] = i32(self.free)
         self.free = n
+
+    def make_room(self) -> None:
+        """Add some free slots if there is none, for the fast path."""
+        if self.free != 0:
+            return
+        first, count = self.slots, spare_slots(self.slots)
+        while self.slots < first + count:
+            self._add_slot()
+        # From the last one, so that orders take them in the order of the memory.
+        while count > 0:
+            count -= 1
+            self.drop(first + count)
 
     def _add_slot(self) -> i64:
         self.leaves = add_i64(self.leaves, 0)

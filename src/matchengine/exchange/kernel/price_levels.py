@@ -17,7 +17,7 @@ from librt.vecs import append, vec
 from mypy_extensions import i32, i64
 
 from matchengine.exchange.kernel.codes import HALF, MAX_INT64
-from matchengine.exchange.kernel.long_arrays import add_i32, add_i64
+from matchengine.exchange.kernel.long_arrays import add_i32, add_i64, spare_slots
 
 #: Where the fields of a level are: ``queues[2 * level + LAST]`` and ``links[4 * level + BETTER]``.
 LAST: Final = 0
@@ -286,6 +286,21 @@ class PriceLevels:
 
     # --- pools -------------------------------------------------------------------------------
 
+    def make_room(self) -> None:
+        """Add some free levels and some free nodes where there is none, for the fast path."""
+        count = spare_slots(self.slots) if self.free == 0 else 0
+        while count > 0:
+            level = self._add_slot()
+            self.worse[level] = i32(self.free)
+            self.free = level
+            count -= 1
+        count = spare_slots(self.nodes) if self.free_node == 0 else 0
+        while count > 0:
+            node = self._add_node()
+            self.tree[4 * node + ABOVE] = i32(self.free_node)
+            self.free_node = node
+            count -= 1
+
     def _take(self, key: i64) -> i64:
         """A level without orders, and with numbers that are left over."""
         level = self.free
@@ -313,6 +328,9 @@ class PriceLevels:
         if node != 0:
             self.free_node = i64(self.tree[4 * node + ABOVE])
             return node
+        return self._add_node()
+
+    def _add_node(self) -> i64:
         self.tree = add_i32(add_i32(add_i32(add_i32(self.tree, 0), 0), 0), 0)
         node = self.nodes
         self.nodes = node + 1

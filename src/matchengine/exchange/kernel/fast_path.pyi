@@ -1,0 +1,3 @@
+from matchengine.exchange.kernel.matching import Matching
+
+def run(books: Matching) -> None: ...
