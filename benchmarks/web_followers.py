@@ -98,7 +98,33 @@ async def main(data: Path, rounds: int) -> None:
     await compare(commands, Processors(every, every), list(Case), rounds)
     if half := len(every) // 2:
         print(f"the gateway and its clients on {half} of them, the nodes and their trader on the others")
-        await compare(commands, Processors(every[half:], every[:half]), list(Case), rounds)
+        with kept_busy(every[:half]):
+            await compare(commands, Processors(every[half:], every[:half]), list(Case), rounds)
+
+
+@contextlib.contextmanager
+def kept_busy(processors: Sequence[int]) -> Iterator[None]:
+    """Run a loop on each of these processors whenever nothing else does.
+
+    Processors of a virtual machine may share a core, so that one is slower while the other works, whatever that work is.
+    """
+    loops = [multiprocessing.get_context("spawn").Process(target=_spin, args=(each,)) for each in processors]
+    try:
+        for loop in loops:
+            loop.start()
+        yield
+    finally:
+        for loop in filter(lambda loop: loop.pid is not None, loops):
+            loop.kill()
+            loop.join()
+
+
+def _spin(processor: int) -> None:
+    os.sched_setaffinity(0, [processor])
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    parent = os.getppid()
+    while os.getppid() == parent:
+        sum(range(100_000))
 
 
 async def compare(commands: bytes, processors: Processors, cases: Sequence[Case], rounds: int) -> None:
