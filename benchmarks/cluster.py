@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, chdir
 from pathlib import Path
 
 from matchengine.client.exchange import ExchangeClient
@@ -18,13 +18,15 @@ _CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 @asynccontextmanager
 async def running_cluster(
-    size: int = 3, *, order_entry: bool = False, certificates: Path | None = None
+    size: int = 3, *, order_entry: bool = False, certificates: Path | None = None, checkout: Path | None = None
 ) -> AsyncIterator[LocalCluster]:
-    """Started nodes; everything is gone afterwards."""
+    """Started nodes, of this version or of another ``checkout``; everything is gone afterwards."""
     with work_folder(None) as folder:
         cluster = LocalCluster(size, folder, order_entry=order_entry, certificates=certificates)
         try:
-            await cluster.start()
+            # Nodes look for the package in their working directory first, then in this checkout, then in PYTHONPATH.
+            with chdir(Path.cwd() if checkout is None else checkout / "src"):
+                await cluster.start()
             async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
                 await client.add_instrument(SYMBOL, "0.01", "1")
             yield cluster

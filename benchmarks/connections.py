@@ -7,14 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import math
-import os
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from pathlib import Path
 from statistics import median
 from typing import Any, TypeAlias
-from unittest.mock import patch
 
 import grpc
 
@@ -163,8 +161,8 @@ async def main(seconds: float, rounds: int, older: Path | None) -> None:
         cluster = await stack.enter_async_context(running_cluster(order_entry=True))
         ways = {"gRPC streams": (cluster, _streams), _BINARY: (cluster, _binary)}
         if older is not None:
-            with patch.dict(os.environ, PYTHONPATH=str(older / "src")):
-                ways = {"gRPC streams, older": (await stack.enter_async_context(running_cluster()), _streams), **ways}
+            older_nodes = await stack.enter_async_context(running_cluster(checkout=older))
+            ways = {"gRPC streams, older": (older_nodes, _streams), **ways}
         for clients in (64, 256):
             rates: dict[str, list[float]] = {name: [] for name in ways}
             for _ in range(rounds):
