@@ -325,6 +325,28 @@ def test_the_same_seed_gives_the_same_run(seed):
     assert run() == run()
 
 
+def test_a_follower_applies_in_the_turn_after_its_acknowledgement():
+    """Its owner can send the acknowledgement only between two calls."""
+    world = World(max_lag_ticks=5)
+    leader = world.leader()
+    world.settle(world.apply(leader, b"first"))
+    follower = max(world.followers(), key=lambda node: node.replica.core.log.durable)
+    replica, turns = follower.replica, []
+    pump = replica.pump
+
+    def watched():
+        calls, applied = len(replica._calls), replica.applied
+        has_more = pump()
+        turns.append((len(replica._calls) < calls, replica.applied > applied))
+        return has_more
+
+    replica.pump = watched
+    world.settle(world.apply(leader, b"second"))
+    world.run(10)
+    assert (False, True) in turns
+    assert (True, True) not in turns
+
+
 def test_idle_nodes_send_no_entries():
     world = World()
     world.settle(world.apply(world.leader(), b"x"))

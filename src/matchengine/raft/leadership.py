@@ -14,6 +14,7 @@ from typing import Final
 from matchengine.raft.commitment import committable
 from matchengine.raft.configuration import encode_configuration
 from matchengine.raft.core import Core
+from matchengine.raft.lag import mark_spares
 from matchengine.raft.membership_rules import changed
 from matchengine.raft.messages import (
     AppendEntries,
@@ -24,7 +25,7 @@ from matchengine.raft.messages import (
 )
 from matchengine.raft.progress import Mode, Progress
 from matchengine.raft.proposals import Barrier, ChangeMembership, Command, Read, RefusalReason, TransferLeadership
-from matchengine.raft.quorum import is_quorum, reached_by_majority
+from matchengine.raft.quorum import is_quorum, majority, reached_by_majority
 from matchengine.raft.reads import ReadRounds
 from matchengine.raft.ready import Accepted, Finished, ReadReady
 from matchengine.raft.removed_servers import RemovedServers
@@ -43,6 +44,8 @@ class Leadership:
         self._core = core
         self.term = core.term
         self.peers: dict[ServerId, Progress] = {}
+        #: The peers that vote, those with the longest logs first.
+        self._voters: list[Progress] = []
         self._removed = RemovedServers()
         self.reads = ReadRounds()
         self.transfer: Transfer | None = None
@@ -177,6 +180,19 @@ class Leadership:
         for server_id, progress in known.items():
             if server_id not in self.peers:
                 self._removed.begin(progress, self._core.membership.latest_index, grace_until)
+        self._voters = [progress for progress in self.peers.values() if progress.is_voter]
+        self._need_all()
+
+    def _need_all(self) -> None:
+        """No follower is spare until the next acknowledgement."""
+        for progress in self.peers.values():
+            progress.is_spare = False
+
+    def _mark_spares(self) -> None:
+        voters = self._core.membership.voters
+        # Commands are refused until the target of a transfer has all entries.
+        if self.transfer is None:
+            mark_spares(self._voters, majority(len(voters)) - (self._core.id in voters))
 
     def _session_with(self, server: Server, known: Progress | None, grace_until: int) -> Progress:
         # At another address another process answers, whose log may be empty: what is known of the old one is void.
@@ -207,6 +223,7 @@ class Leadership:
             self._core.outbox.refuse(key, RefusalReason.NO_TRANSFER_TARGET, detail)
             return
         self.transfer = Transfer(self._core, key, target.server.id)
+        self._need_all()
         self._go_on_with_transfer()
 
     def _transfer_target(self, named: ServerId | None) -> Progress | None:
@@ -276,6 +293,7 @@ class Leadership:
             # lies after the request may conflict with our log.
             # Only voters can commit anything.  Counting after the answers of 16 non-voters cost more than the entries.
             if progress.matched(request.prev_log_index + len(request.entries), request) and progress.is_voter:
+                self._mark_spares()
                 self._advance_commit()
                 self._go_on_with_transfer()  # the target may have caught up just now
             if self._removed.servers:

@@ -47,12 +47,14 @@ class Progress:
     __slots__ = (
         "_unanswered_since",
         "acked_round",
+        "append_gap",
         "failures",
         "grace_until",
         "heartbeat_at",
         "heartbeats",
         "inflight_bytes",
         "inflight_requests",
+        "is_spare",
         "last_append",
         "last_contact",
         "lost_call",
@@ -88,7 +90,11 @@ class Progress:
         self._unanswered_since = now
         #: The highest commit index sent in this session; 0 when the follower may not have received it.
         self.sent_commit: Index = 0
+        #: When the last append was sent, and how long after the one before.
         self.last_append = now
+        self.append_gap = 0
+        #: Whether other voters are ahead and make a majority (see ``lag.py``).
+        self.is_spare = False
         self.last_contact = now
         #: Whether a call failed since the last answer: then the time between two answers says nothing.
         self.lost_call = False
@@ -130,6 +136,7 @@ class Progress:
         self.inflight_requests += 1
         self.inflight_bytes += _bytes_of(request)
         self.sent_commit = max(self.sent_commit, request.leader_commit)
+        self.append_gap = now - self.last_append
         self.last_append = now
         if self.mode is Mode.REPLICATE:
             self.next += len(request.entries)

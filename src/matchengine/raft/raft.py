@@ -15,6 +15,7 @@ from matchengine.raft.configuration import encode_configuration
 from matchengine.raft.core import Core, Rng
 from matchengine.raft.follower import receive_append
 from matchengine.raft.install import Installer
+from matchengine.raft.lag import apply_can_wait
 from matchengine.raft.leadership import Leadership
 from matchengine.raft.membership_rules import check_configuration
 from matchengine.raft.messages import (
@@ -88,6 +89,8 @@ class Raft:
         self._installer = Installer(self._core)
         self._leadership: Leadership | None = None
         self._ready: Ready | None = None
+        #: For how many ticks committed entries have been ready for the state machine.
+        self._apply_waited = 0
         # A table, because a match statement over seven types takes several times as long, after every event.
         self._handlers = dict(
             (
@@ -113,6 +116,7 @@ class Raft:
         core = self._core
         core.now += 1
         core.pace.tick(core.now)
+        self._apply_waited = self._apply_waited + 1 if core.log.can_apply else 0
         if self._leadership is not None:
             self._leadership.tick()
         elif core.now - core.timer_from >= core.timeout:
@@ -157,10 +161,15 @@ class Raft:
             self._ready is not None
             or not core.outbox.is_empty
             or core.writes.is_due
-            or core.log.can_apply
+            or self._is_apply_due
             or core.soft_state_changed
             or (self._leadership is not None and self._leadership.has_requests)
         )
+
+    @property
+    def _is_apply_due(self) -> bool:
+        core = self._core
+        return core.log.can_apply and (self._leadership is not None or not apply_can_wait(core, self._apply_waited))
 
     def ready(self) -> Ready:
         """What the driver has to do now; the same object until :meth:`advance`."""
@@ -178,11 +187,14 @@ class Raft:
         # Appends are made as late as this, so that all proposals since the last call share them.
         if self._leadership is not None:
             self._leadership.flush()
+        apply = core.log.take_apply() if self._is_apply_due else ()
+        if apply:
+            self._apply_waited = 0
         ready = Ready(
             core.writes.take(core.now),
             tuple(outbox.requests),
             tuple(outbox.responses),
-            core.log.take_apply(),
+            apply,
             outbox.restore,
             outbox.receive,
             tuple(outbox.accepted),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.raft.core import Core
+from matchengine.raft.lag import commit_interval, entries_can_wait
 from matchengine.raft.match_search import SearchPhase
 from matchengine.raft.messages import AppendEntries, InstallSnapshot
 from matchengine.raft.progress import Mode, Progress
@@ -37,6 +38,8 @@ def is_due(core: Core, progress: Progress) -> bool:
         return False  # the window is full
     if progress.next > core.log.last_index:
         return _news_is_due(core, progress)
+    if entries_can_wait(core, progress):
+        return False
     # Small appends wait while others are in flight: what arrives meanwhile shares one request and one sync of the disk.
     return progress.inflight_requests < config.max_partial_requests or _fills_a_request(core, progress)
 
@@ -54,7 +57,7 @@ def _news_is_due(core: Core, progress: Progress) -> bool:
     silence = core.now - progress.last_append
     # An append without entries proves the log up to here, and its commit index goes no further (see ``_send_entries``).
     if min(core.log.commit, progress.next - 1) > progress.sent_commit:
-        return silence >= core.ticks.commit_interval
+        return silence >= commit_interval(core, progress)
     # A known one is repeated from time to time: a follower that restarted has forgotten it, and its answers to
     # heartbeats do not show that.
     return silence >= core.ticks.heartbeat_timeout // 2

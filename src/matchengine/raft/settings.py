@@ -71,6 +71,10 @@ class RaftConfig(msgspec.Struct, frozen=True):
     max_inflight_bytes: int = 8 * 1024 * 1024
     #: While so many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
     max_partial_requests: int = 1
+    #: While small appends follow each other closely, work for which no commit waits is put off for up to so many ticks,
+    #: and then done together; ``lag.py`` lists it.  Entries of more bytes are never put off.
+    max_lag_ticks: int = 0
+    max_lag_bytes: int = 32 * 1024
     #: What ``propose`` accepts beyond the commit index.
     max_uncommitted_entries: int = 64 * 1024
     max_uncommitted_bytes: int = 64 * 1024 * 1024
@@ -94,8 +98,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in Timing.__struct_fields__[1:]:
             _check_at_least(1, f"timing.{name}", getattr(t, name))
         for name in self.__struct_fields__[3:]:
-            # Nothing has to stay after a snapshot.  Any other bound of 0 would let nothing through.
-            _check_at_least(0 if "trailing" in name else 1, name, getattr(self, name))
+            # Nothing has to stay after a snapshot, or to lag.  Any other bound of 0 would let nothing through.
+            _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
         # With longer ticks, half a heartbeat timeout may be 0 ticks.  Then the commit index would always be due again.
         if t.tick_ms > t.heartbeat_interval_ms:
             raise ValueError(

@@ -185,7 +185,8 @@ class Replica:
             ready = self._raft.ready()
             self._raft.advance()
             self._perform(ready)
-            if ready.apply:
+            # Also before entries that have waited for a response: the owner sends it only when this call has returned.
+            if ready.apply or (ready.responses and self.core.log.can_apply):
                 break
         if self._applier.has_more:
             self._applier.go_on()
