@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 
 import pytest
+from hand_scheduler import HandScheduler
 from hypothesis import given
 from hypothesis import strategies as st
 
 from matchengine.answers import from_chunks
 from matchengine.edge.command_gatherer import GATHERING, CommandGatherer, GatheringLimits
+from matchengine.edge.grouping import GroupingLimits
 from matchengine.engine import Done, Failure, Outcome
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.levels import Levels
@@ -53,9 +55,8 @@ class Node:
         #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
-        #: What the gatherer has put off until the end of the turn.
-        self.soon: list[Callable[[], None]] = []
-        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.levels.library, self.soon.append, limits)
+        self.loop = HandScheduler()
+        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.levels.library, self.loop, limits)
         self.apply(raise_levels_envelope(Levels(1, 0)))
         for session in range(1, 301):
             self.apply(open_envelope(f"{session % 2}", session))
@@ -83,8 +84,7 @@ class Node:
         return envelope
 
     def end_turn(self) -> None:
-        while self.soon:
-            self.soon.pop(0)()
+        self.loop.end_turn()
 
     def arrive(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
         command = SessionCommand(session, sequence, 0, payload)
@@ -130,7 +130,7 @@ def test_the_commands_of_one_turn_share_an_entry():
     node = Node()
     for session in (1, 2, 3):
         node.arrive(session, 1)
-    assert (node.proposed, len(node.soon)) == ([], 1)
+    assert (node.proposed, len(node.loop.at_end_of_turn)) == ([], 1)
     node.end_turn()
     for session in (4, 5):
         node.arrive(session, 1)
@@ -169,6 +169,20 @@ def test_each_command_gets_its_own_answer_and_the_index_of_the_entry():
     assert [answer.payload for answer in answers] == [b"1", b"2", b"3", b"4", b"5"]
     assert node.told[5, 1].index == node.told[3, 1].index == answers[2].value == node.index
     assert decode_answer(node.told[4, 3].result).status is SessionStatus.SEQUENCE_GAP
+
+
+def test_a_crowd_is_counted_in_sessions():
+    node = Node()
+    for sequence in range(1, 20):
+        node.arrive(1, sequence)
+    node.end_turn()
+    node.commit()
+    assert not node.loop.after_pause
+    for session in range(2, 2 + GATHERING.grouping.crowd):
+        node.arrive(session, 1)
+    node.end_turn()
+    node.commit()
+    assert node.loop.after_pause
 
 
 # --- large commands -------------------------------------------------------------------------
@@ -229,7 +243,7 @@ def test_an_entry_may_be_filled_to_the_last_byte():
 
 
 def test_while_full_entries_are_under_way_commands_wait_for_all_but_one():
-    node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=200))
+    node = Node(limits=GatheringLimits(GroupingLimits(crowd=100), large_bytes=100, entry_bytes=200))
     for session in range(1, 12):
         node.send(session, 1, bytes(30))
     assert len(node.under_way) > 3
@@ -352,7 +366,8 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 @given(st.integers(0, 2**32))
 def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
     random = Random(seed)
-    limits = GatheringLimits(random.randrange(1, 4), random.choice([20, 100]), random.choice([200, 500]))
+    grouping = GroupingLimits(groups=random.randrange(1, 4), crowd=random.choice([3, 100]))
+    limits = GatheringLimits(grouping, random.choice([20, 100]), random.choice([200, 500]))
     node = Node(random.choice([1, 2]), limits)
     last = dict.fromkeys(range(1, 6), 0)
     payloads = {}
@@ -369,10 +384,13 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             node.raise_to(2)
         if random.random() < 0.7:
             node.end_turn()
-        assert node.gatherer.has_waiting <= (len(node.under_way) >= limits.entries or bool(node.soon))
+        if node.loop.after_pause and random.random() < 0.3:
+            node.loop.end_pause(random.choice([0, 1]))
+        is_full = len(node.under_way) >= (grouping.groups if grouping.crowd > len(last) else 1)
+        assert node.gatherer.has_waiting <= bool(is_full or node.loop.at_end_of_turn or node.loop.after_pause)
     node.end_turn()
-    while node.under_way:
-        node.commit()
+    while node.under_way or node.loop.after_pause:
+        (node.commit if node.under_way else node.loop.end_pause)()
     assert node.told.keys() == payloads.keys()
     assert {key: decode_answer(outcome.result).payload for key, outcome in node.told.items()} == payloads
     assert all(len(data) <= limits.entry_bytes for data in node.proposed)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from hand_scheduler import HandScheduler
 
 from matchengine.edge.command_gatherer import CommandGatherer
 from matchengine.edge.session_commands import propose_checked
@@ -26,7 +27,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = CommandGatherer(self.propose, lambda: False, lambda send: send())
+        self.commands = CommandGatherer(self.propose, lambda: 0, HandScheduler())
 
     def propose(self, data, done):
         self.proposed.append(data)

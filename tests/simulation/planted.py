@@ -22,6 +22,7 @@ from matchengine.testing.simulator.world import World
 
 #: Of what these rules see, other ones see all as well; and without the last one, a run would not end.
 NEVER_ALONE = ("leader append-only", AGREEMENT, STEPS_END)
+NO_CROWD = 1000
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GATHERED, *MARKET)
 
 
@@ -37,6 +38,9 @@ def find(planted: Planted, seeds: Iterable[int] | None = None, without: tuple[st
     def choose_habits(choose: Callable[[World, int], None], world: World, nodes: int) -> None:
         choose(world, nodes)
         world.order_entry = 0.0  # most bugs are not there, and are found sooner without it
+        # The same holds for delays that only save work.
+        world.limits["max_lag_ticks"] = 0
+        world.crowd = NO_CROWD
         planted.habits(world)
 
     with pytest.MonkeyPatch.context() as patch:

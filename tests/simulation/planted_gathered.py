@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from planting import F, Planted, around, edited, like, several, steady
+from planting import F, Planted, around, edited, like, nothing, replaced, several, steady
 from plants import execute_again_at_once
 
 from matchengine.edge.command_gatherer import CommandGatherer, GatheringLimits
+from matchengine.edge.grouping import Grouping, GroupingLimits
 from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.sessions import SessionLimits
 from matchengine.sessions.gathered_execution import GatheredExecution
 from matchengine.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
+ONE = GroupingLimits(groups=1)
 #: Clients send much at once, and commands have to wait for an entry.
-gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(entries=1), burst=40)
+gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(ONE), burst=40)
 slow = like(gathering, disk_latency=(20 * MS, 250 * MS))
 compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GatheringLimits(large_bytes=200))
 
@@ -47,12 +49,16 @@ GATHERED = (
             (F.SUCCESSION, F.PAUSE),
             habits=like(gathering, session_limits=SessionLimits(answers_per_session=4))),
     Planted("commands that wait are forgotten when an entry fails", "", "bounded memory",
-            edited(CommandGatherer._settle, {
-                "self._send_if_due()": "None if isinstance(outcome, Failure) else self._send_if_due()"}),
+            edited(CommandGatherer.send_waiting, {
+                "lambda: self._settle(sent, outcome))":
+                "lambda: (self._settle(sent, outcome),"
+                " isinstance(outcome, Failure) and self._grouping._waiting.clear()))"}),
             (F.SUCCESSION, F.TRANSFER), habits=gathering, seed=1),
+    Planted("a crowd is awaited without an end", "", "progress",
+            replaced(Grouping, "_pause", nothing), (), habits=like(gathering, crowd=2)),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(CommandGatherer.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
-            habits=like(gathering, gathering=GatheringLimits(entries=1, large_bytes=200))),
+            habits=like(gathering, gathering=GatheringLimits(ONE, large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
             edited(CommandGatherer.propose, {"level < GATHERED_COMMANDS": "False"}), (),
             habits=like(gathering, library_levels=())),

@@ -1,14 +1,12 @@
 """Puts the small commands of many sessions into common entries of the log, which cost less than one for each.
 
-While fewer than two entries with small commands are under way, commands go at the end of the turn in which they came.
-The engine would not have begun with them earlier, so a client that sends one after the other is not delayed.  Otherwise
-commands wait, and go together as soon as one of the entries is done or they fill an entry.  A large command always goes
-out at once, in an entry of its own, and compressed.
+:mod:`matchengine.edge.grouping` decides when the commands that wait are sent.  They also go when they fill an entry.  A
+large command always goes out at once, in an entry of its own, and compressed.
 
-Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands wait only for the
-end of the turn or of an entry, which sends them, also when leadership is lost or the node stops: the engine then
-refuses them.  An error of an entry means for each of its commands what it would mean for an entry of its own.  Memory
-is bounded: at most one entry's worth of commands waits, and the engine bounds what is under way by bytes.
+Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
+proposed also when leadership is lost or the node stops: the engine then refuses them.  An error of an entry means for
+each of its commands what it would mean for an entry of its own.  Memory is bounded: at most one entry's worth of
+commands waits, and the engine bounds what is under way by bytes.
 """
 
 from __future__ import annotations
@@ -18,6 +16,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from matchengine.edge.grouping import Grouping, GroupingLimits, Scheduler
 from matchengine.engine import Done, Failure, Outcome, refusal_error
 from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.raft.proposals import RefusalReason
@@ -33,19 +32,17 @@ from matchengine.sessions import (
 
 #: See :meth:`matchengine.engine.LocalReplica.propose`.
 Propose: TypeAlias = Callable[[bytes, Done], None]
-#: Calls an action when the node has read what has arrived by now, such as ``call_soon`` of an event loop.
-Soon: TypeAlias = Callable[[Callable[[], None]], object]
 
 
 class GatheringLimits(msgspec.Struct, frozen=True):
     """When commands share an entry.
 
-    Further commands wait while so many ``entries`` with small commands are under way.  A command of ``large_bytes`` is
-    large; an entry of ``entry_bytes`` has room for a smaller one.  At most so many small ``commands`` may be without an
-    outcome; this is the engines' limit for entries.
+    Each group of the ``grouping`` is an entry, and each session a client.  A command of ``large_bytes`` is large; an
+    entry of ``entry_bytes`` has room for a smaller one.  At most so many small ``commands`` may be without an outcome;
+    this is the engines' limit for entries.
     """
 
-    entries: int = 2
+    grouping: GroupingLimits = GroupingLimits()
     large_bytes: int = 4 * 1024
     entry_bytes: int = MAX_ENTRY_BYTES
     commands: int = 64 * 1024
@@ -58,25 +55,27 @@ class CommandGatherer:
     """All session commands of a node pass through one gatherer; ``level()`` is the library level in force."""
 
     def __init__(
-        self, propose: Propose, level: Callable[[], int], soon: Soon, limits: GatheringLimits = GATHERING
+        self,
+        propose: Propose,
+        level: Callable[[], int],
+        scheduler: Scheduler,
+        limits: GatheringLimits = GATHERING,
     ) -> None:
         self._propose = propose
         self._level = level
-        self._soon = soon
+        self._grouping = Grouping(self.send_waiting, scheduler, limits.grouping)
         self._limits = limits
-        #: Entries with small commands that have no outcome yet, and the commands without one, waiting ones included.
-        self._under_way = 0
+        #: Small commands that have no outcome yet, waiting ones included.
         self._unanswered = 0
         #: The commands that wait, and the callback for the outcome of each.
         self._waiting: list[SessionCommand] = []
         self._callbacks: list[Done] = []
         #: The size of the entry that the waiting commands will make.
         self._waiting_bytes = ENVELOPE.size
-        self._is_turn_ending = False
 
     @property
     def has_waiting(self) -> bool:
-        """Whether commands wait for the end of the turn or of an entry."""
+        """Whether commands wait to be proposed."""
         return bool(self._waiting)
 
     def propose(self, command: SessionCommand, done: Done) -> None:
@@ -100,18 +99,7 @@ class CommandGatherer:
         self._callbacks.append(done)
         self._waiting_bytes += size
         self._unanswered += 1
-        # Not at once: the first two commands of a crowd would take both entries, and all others would wait for them.
-        if not self._is_turn_ending and self._under_way < self._limits.entries:
-            self._is_turn_ending = True
-            self._soon(self._end_turn)
-
-    def _end_turn(self) -> None:
-        self._is_turn_ending = False
-        self._send_if_due()
-
-    def _send_if_due(self) -> None:
-        if self._under_way < self._limits.entries:
-            self.send_waiting()
+        self._grouping.add(command.session_id)
 
     def send_waiting(self) -> None:
         """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
@@ -119,11 +107,10 @@ class CommandGatherer:
             return
         envelope, sent = commands_envelope(self._waiting), self._callbacks
         self._waiting, self._callbacks, self._waiting_bytes = [], [], ENVELOPE.size
-        self._under_way += 1
-        self._propose(envelope, lambda outcome: self._settle(sent, outcome))
+        sessions = self._grouping.begin()
+        self._propose(envelope, lambda outcome: self._grouping.end(sessions, lambda: self._settle(sent, outcome)))
 
     def _settle(self, sent: list[Done], outcome: Outcome | Failure) -> None:
-        self._under_way -= 1
         self._unanswered -= len(sent)
         if isinstance(outcome, Failure) or len(sent) == 1:
             for done in sent:
@@ -131,4 +118,3 @@ class CommandGatherer:
         else:
             for done, answer in zip(sent, split_answers(outcome.result, len(sent)), strict=True):
                 done(Outcome(outcome.index, answer))
-        self._send_if_due()

@@ -17,6 +17,7 @@ from matchengine.bind_errors import bind_failure, can_bind
 from matchengine.config import NodeConfig
 from matchengine.edge import linearizable_read
 from matchengine.edge.command_gatherer import CommandGatherer
+from matchengine.edge.grouping import GroupingLimits
 from matchengine.engine import Done, EngineStatus, Failure, LocalReplica, Outcome, Settle
 from matchengine.engines.choose import make_engine
 from matchengine.engines.outlasting import outlast
@@ -34,7 +35,9 @@ from matchengine.raft.proposals import ChangeMembership
 from matchengine.raft.ready import SoftState
 from matchengine.raft.types import Configuration, Index, Role, ServerId, Term
 from matchengine.runtime.feature_levels import FeatureLevels
+from matchengine.runtime.grouped_proposals import GroupedProposals
 from matchengine.runtime.grpc_log import quiet_grpc
+from matchengine.runtime.loop_scheduler import LoopScheduler
 from matchengine.runtime.measurements import MeasuredMachine, Measurements
 from matchengine.runtime.metrics import Metric, ReadMetric
 from matchengine.runtime.peer_calls import LeaderReader
@@ -103,8 +106,10 @@ class RaftNode:
         self._engine = make_engine(config, machine, self, self.tls)
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
+        scheduler = LoopScheduler()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, self._soon)
+        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
+        self._proposals = GroupedProposals(self._propose, scheduler, GroupingLimits())
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
@@ -320,7 +325,10 @@ class RaftNode:
                 f"propose: node {self.config.id} executes commands in client sessions only; "
                 "send the command through Node.client() or a matchengine.Client"
             )
-        return self._propose_entry(data, extensions)
+        self._require_start()
+        future: asyncio.Future[Outcome] = self._loop.create_future()
+        self._proposals.propose(data, _settler(future), extensions)
+        return future
 
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
         """Replicate an entry of :mod:`matchengine.sessions.envelopes`; for the library's own services.
@@ -328,13 +336,15 @@ class RaftNode:
         The result is the session table's answer, whose status the caller checks.  The future raises as that of
         :meth:`propose`.
         """
-        return self._propose_entry(envelope)
-
-    def _propose_entry(self, data: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
-        self.commands.send_waiting()
+        self._send_waiting()
         future: asyncio.Future[Outcome] = self._loop.create_future()
-        self._propose(data, _settler(future), extensions)
+        self._propose(envelope, _settler(future))
         return future
+
+    def _send_waiting(self) -> None:
+        """What is asked of the engine next must not overtake the commands that wait."""
+        self.commands.send_waiting()
+        self._proposals.send_waiting()
 
     def _propose(self, data: bytes, done: Done, extensions: bytes = b"") -> None:
         if self.measurements is not None:
@@ -343,9 +353,6 @@ class RaftNode:
             done(Failure(NotLeaderError()))  # the engine may lead already, before this node was told
         else:
             self._engine.replica.propose(data, done, extensions)
-
-    def _soon(self, action: Callable[[], None]) -> None:
-        self._loop.call_soon(action)
 
     def propose_command(self, command: SessionCommand) -> asyncio.Future[Outcome]:
         """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.
@@ -359,7 +366,7 @@ class RaftNode:
 
     async def barrier(self) -> Index:
         """Wait until everything proposed before has been applied here; returns the index."""
-        self.commands.send_waiting()
+        self._send_waiting()
         return await self._index(self._replica.barrier)
 
     async def change_membership(self, change: ChangeMembership) -> Index:
@@ -367,12 +374,14 @@ class RaftNode:
 
         RefusedError when a server to be added says that it is too old for the cluster's feature level.
         """
+        self._send_waiting()
         return await self.feature_levels.change_membership(
             change, lambda: self._asked(lambda done: self._engine.replica.change_membership(change, done))
         )
 
     async def transfer_leadership(self, target: str | None = None) -> None:
         """Hand leadership to ``target``, or to the voter that is furthest ahead."""
+        self._send_waiting()
         await self._index(lambda done: self._engine.replica.transfer_leadership(target, done))
 
     async def confirm_read_index(self) -> Index:

@@ -47,10 +47,14 @@ logger = logging.getLogger(__name__)
 _PAUSE_S: Final = 0.002
 #: With so many committed entries to apply, a follower does not pause: under constant load it would fall behind.
 _PAUSE_BACKLOG: Final = 64
-#: With so many entries that are not known to be committed, a node waits a moment for more events before it serves the
-#: replica.  A round of appends, syncs and answers costs the same for one entry as for many.
+#: With so many entries and bytes that are not known to be committed, a node waits a moment for more events before it
+#: serves the replica, which saves rounds of appends, syncs and answers.  Small commands have waited for each other
+#: before they were proposed (:mod:`matchengine.edge.grouping`).
 _CROWD: Final = 8
+_CROWD_BYTES: Final = 32 * 1024
 _GATHER_S: Final = 0.002
+#: The first tick may come at once, so two are the fewest that outlast a round of appends.
+_LAG_TICKS: Final = 2
 #: The first entry of a cluster and that of each term have no time stamp, so the age of the log is that of a later one.
 _STAMPS_SEARCHED: Final = 64
 
@@ -139,7 +143,9 @@ class NativeEngine:
         )
         self._measured = MeasuredNetwork(self._network) if config.metrics else None
         self.replica = Replica(
-            RaftConfig(config.id, config.address, timing, trailing_entries=config.trailing_entries),
+            RaftConfig(
+                config.id, config.address, timing, max_lag_ticks=_LAG_TICKS, trailing_entries=config.trailing_entries
+            ),
             restored,
             self._machine,
             rng=random.SystemRandom(),
@@ -207,7 +213,7 @@ class NativeEngine:
     @property
     def _is_crowded(self) -> bool:
         log = self.replica.core.log
-        return log.last_index - log.commit >= _CROWD
+        return log.last_index - log.commit >= _CROWD and log.size(log.commit, log.last_index) >= _CROWD_BYTES
 
     def _pump(self) -> None:
         self._pause = None

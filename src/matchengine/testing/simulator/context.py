@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final
 
 from matchengine.edge.command_gatherer import GATHERING, GatheringLimits
+from matchengine.edge.grouping import GroupingLimits
 from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
 from matchengine.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replica.snapshot_policy import SnapshotPolicy
@@ -36,8 +37,8 @@ _LEVELS: Final = (
 #: In some clusters most commands are large, or few fill an entry.
 _GATHERINGS: Final = (
     GATHERING,
-    GatheringLimits(entries=1),
-    GatheringLimits(entries=1),
+    GatheringLimits(GroupingLimits(groups=1)),
+    GatheringLimits(GroupingLimits(groups=1)),
     GatheringLimits(large_bytes=400),
     GatheringLimits(large_bytes=1200, entry_bytes=2000),
 )
@@ -114,6 +115,13 @@ class Context:
         self.moments = tuple(Moment)
         #: The share of sessions that use binary order entry.
         self.order_entry = self.stream("order entry").choice(_ORDER_ENTRY)
+        self._choose_delays(self.stream("delays"))
+
+    def _choose_delays(self, chance: Chance) -> None:
+        self.limits["max_lag_ticks"] = chance.choice((0, 2, 2, 2, 5))
+        self.limits["max_lag_bytes"] = chance.choice((500, 32 * 1024))
+        #: So many sessions are a crowd, whatever ``gathering`` says: simulated clusters have few clients.
+        self.crowd = chance.choice((2, 2, 3, GATHERING.grouping.crowd))
 
     def _choose_levels(self, chance: Chance) -> None:
         #: The library levels to which an operator raises the cluster, one after the other.

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from matchengine.answers import whole
 from matchengine.client.contracts import SliceBounds
@@ -26,7 +27,7 @@ from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedS
 from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
-from matchengine.testing.simulator.timeline import MS
+from matchengine.testing.simulator.timeline import MS, SECOND
 
 T = TypeVar("T")
 
@@ -81,12 +82,32 @@ class ServiceNetwork(ProcessNetwork, Protocol):
         ...
 
 
+class _Scheduler:
+    """See :class:`matchengine.edge.grouping.Scheduler`; the process is busy in some of the pauses."""
+
+    def __init__(self, process: SimulatedProcess) -> None:
+        self._process = process
+        self._chance = process.context.stream("work", process.id)
+        self._worked_s = 0.0
+
+    def soon(self, action: Callable[[], None]) -> None:
+        self._process.before_pump(action)
+
+    def later(self, delay_s: float, action: Callable[[], None]) -> None:
+        self._worked_s += self._chance.choice((0, delay_s / 2))
+        self._process.context.timeline.after(round(delay_s * SECOND), self._process.enter, action)
+
+    def worked_s(self) -> float:
+        return self._worked_s
+
+
 class _WatchedGatherer(CommandGatherer):
     """Tells the observer of every command; ``under_way`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
-        super().__init__(self._propose_entry, lambda: sessions.levels.library, process.before_pump, limits)
+        limits = replace(limits, grouping=replace(limits.grouping, crowd=process.context.crowd))
+        super().__init__(self._propose_entry, lambda: sessions.levels.library, _Scheduler(process), limits)
         self._process = process
         self.under_way = 0
 
@@ -100,7 +121,7 @@ class _WatchedGatherer(CommandGatherer):
         self.under_way += 1
         process.observer.asked(process, command)
         super().propose(command, told)
-        if self._under_way >= self._limits.entries and self.has_waiting:
+        if not self._grouping.is_open and self.has_waiting:
             process.context.traps.comes(Moment.COMMANDS_WAIT, process.id)
 
     def _propose_entry(self, data: bytes, done: Done) -> None:

@@ -1,0 +1,126 @@
+"""Decides when the small commands that wait go to the engine, as one group.
+
+A round of appends, syncs and answers costs the same for one command as for many.  While there are few clients, commands
+go at the end of the turn in which they came, unless two groups are under way.  The engine would not have begun with
+them earlier.  A crowd of clients has one group under way.  When it is done, the next one waits a moment for the clients
+that have just been answered.  Otherwise a few late ones would take a round for themselves, and all others would wait
+for it.
+
+Rules of this file.  Commands wait only for the end of the turn, of a group or of that moment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from typing import Protocol
+
+import msgspec
+
+
+class Scheduler(Protocol):
+    """Calls actions later, on the same thread, as an event loop does."""
+
+    def soon(self, action: Callable[[], None]) -> None:
+        """Call ``action`` when the node has read what has arrived by now."""
+        ...
+
+    def later(self, delay_s: float, action: Callable[[], None]) -> None:
+        """Call ``action`` after ``delay_s``."""
+        ...
+
+    def worked_s(self) -> float:
+        """The processor time that the thread has used."""
+        ...
+
+
+class GroupingLimits(msgspec.Struct, frozen=True):
+    """So many ``groups`` may be under way while fewer clients than a ``crowd`` have commands without an outcome.
+
+    A crowd is awaited for ``pause_s``.  If the node has worked for ``busy_s`` per pause, it is still sending answers
+    and reading commands, and another pause follows, up to so many ``pauses``.  Clients that send at their own pace keep
+    it less busy, and are not delayed further.
+    """
+
+    groups: int = 2
+    crowd: int = 6
+    pause_s: float = 0.002
+    busy_s: float = 0.0005
+    pauses: int = 5
+
+
+class Grouping:
+    """Calls ``send()`` when the waiting commands are due; that has to :meth:`begin` a group."""
+
+    def __init__(self, send: Callable[[], None], scheduler: Scheduler, limits: GroupingLimits) -> None:
+        self._send = send
+        self._scheduler = scheduler
+        self._limits = limits
+        self._waiting: set[Hashable] = set()
+        #: The groups under way, and the sum of their clients.
+        self._groups = 0
+        self._clients = 0
+        #: How many clients the next group waits for; 0 if it waits for none.
+        self._expected = 0
+        #: Counts the groups, so that a timer does not end the wait of a later one.
+        self._begun = 0
+        self._is_turn_ending = False
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the commands that wait may go."""
+        waiting, limits = len(self._waiting), self._limits
+        most = limits.groups if self._clients + waiting < limits.crowd else 1
+        return self._groups < most and waiting >= self._expected
+
+    def add(self, client: Hashable) -> None:
+        """A command of ``client`` has begun to wait."""
+        self._waiting.add(client)
+        # Not at once: the first two commands of a turn would be two groups, and all others would wait for them.
+        if not self._is_turn_ending and self.is_open:
+            self._is_turn_ending = True
+            self._scheduler.soon(self._end_turn)
+
+    def _end_turn(self) -> None:
+        self._is_turn_ending = False
+        self._send_if_due()
+
+    def _send_if_due(self) -> None:
+        if self._waiting and self.is_open:
+            self._send()
+
+    def begin(self) -> set[Hashable]:
+        """The commands that wait are sent, due or not; returns their clients."""
+        clients, self._waiting = self._waiting, set()
+        self._groups += 1
+        self._clients += len(clients)
+        self._expected = 0
+        self._begun += 1
+        return clients
+
+    def end(self, clients: set[Hashable], answer: Callable[[], None]) -> None:
+        """The group of these clients is done; ``answer()`` tells them, and they may add commands meanwhile."""
+        self._groups -= 1
+        self._clients -= len(clients)
+        crowd = len(clients | self._waiting)
+        if crowd >= self._limits.crowd and not self._groups:
+            self._expected = crowd
+        answer()
+        self._send_if_due()
+        # Only now, because the answers may have taken as long as a pause.
+        if self._expected:
+            self._pause(1, self._scheduler.worked_s())
+
+    def _pause(self, number: int, before_s: float) -> None:
+        """Wait for the crowd; ``before_s`` is the processor time before the first pause."""
+        begun, limits = self._begun, self._limits
+
+        def look() -> None:
+            if begun != self._begun:
+                return
+            if number < limits.pauses and self._scheduler.worked_s() - before_s >= number * limits.busy_s:
+                self._pause(number + 1, before_s)
+            else:
+                self._expected = 0
+                self._send_if_due()
+
+        self._scheduler.later(limits.pause_s, look)
