@@ -11,6 +11,8 @@ class HandScheduler:
     def __init__(self) -> None:
         self.at_end_of_turn: list[Callable[[], None]] = []
         self.after_pause: list[Callable[[], None]] = []
+        self.has_quiet_client = False
+        self.groups = 0
         self._worked_s = 0.0
 
     def soon(self, action: Callable[[], None]) -> None:
@@ -21,6 +23,12 @@ class HandScheduler:
 
     def worked_s(self) -> float:
         return self._worked_s
+
+    def is_urgent(self) -> bool:
+        return self.has_quiet_client
+
+    def begin_group(self) -> None:
+        self.groups += 1
 
     def end_turn(self) -> None:
         while self.at_end_of_turn:

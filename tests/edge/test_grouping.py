@@ -57,7 +57,14 @@ def test_a_crowd_goes_together_as_soon_as_all_of_it_has_sent_again():
     node.turn("abc")
     assert node.groups == []
     node.turn("d")
-    assert node.groups == ["abcde"]
+    assert (node.groups, node.loop.groups) == (["abcde"], 2)
+
+
+def test_a_quiet_client_does_not_wait_for_a_crowd_that_gives_way_to_it():
+    node = with_a_late_client()
+    node.loop.has_quiet_client = True
+    node.turn("q")
+    assert node.groups == ["eq"]
 
 
 def test_a_node_with_little_to_do_waits_for_one_pause():

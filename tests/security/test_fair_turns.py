@@ -68,6 +68,21 @@ def test_clients_that_are_alone_or_about_as_busy_never_wait(clock, clients):
     assert asyncio.run(run()) == 0
 
 
+@pytest.mark.parametrize(("clients", "is_busy"), [("abcdefgh", False), ("aaaaaaaa", True), ("qaaaaaaa", True)])
+def test_a_round_of_replication_for_many_clients_does_not_count_for_the_last_one(clock, clients, is_busy):
+    async def run():
+        turns = FairTurns(0.5)
+        for _ in range(100):
+            for client in clients:
+                turns.ask(client)
+                clock.work(PIECE_S / 50)
+            turns.replicate()
+            clock.work(2 * PIECE_S)
+        return turns.has_busy_client
+
+    assert asyncio.run(run()) is is_busy
+
+
 def test_a_busy_client_waits_for_the_answer_to_a_quiet_one_and_then_goes_on_in_rounds(clock):
     async def run():
         turns = FairTurns(0.5)
@@ -78,7 +93,9 @@ def test_a_busy_client_waits_for_the_answer_to_a_quiet_one_and_then_goes_on_in_r
         await pass_turns(20)
         assert not begun
         assert clock.rested, "the thread that writes the log needs the interpreter lock"
+        assert turns.is_giving_way
         turns.answer("quiet")
+        assert not turns.is_giving_way
         tasks[5].cancel()
         await pass_turns(10)
         assert 1 <= len(begun) <= 4

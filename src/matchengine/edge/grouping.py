@@ -32,6 +32,14 @@ class Scheduler(Protocol):
         """The processor time that the thread has used."""
         ...
 
+    def is_urgent(self) -> bool:
+        """Whether a client goes before others, which send nothing meanwhile and must not be awaited."""
+        ...
+
+    def begin_group(self) -> None:
+        """The next work of the thread is for the clients of a group together."""
+        ...
+
 
 class GroupingLimits(msgspec.Struct, frozen=True):
     """So many ``groups`` may be under way while fewer clients than a ``crowd`` have commands without an outcome.
@@ -70,7 +78,7 @@ class Grouping:
         """Whether the commands that wait may go."""
         waiting, limits = len(self._waiting), self._limits
         most = limits.groups if self._clients + waiting < limits.crowd else 1
-        return self._groups < most and waiting >= self._expected
+        return self._groups < most and (waiting >= self._expected or self._scheduler.is_urgent())
 
     def add(self, client: Hashable) -> None:
         """A command of ``client`` has begun to wait."""
@@ -95,6 +103,7 @@ class Grouping:
         self._clients += len(clients)
         self._expected = 0
         self._begun += 1
+        self._scheduler.begin_group()
         return clients
 
     def end(self, clients: set[Hashable], answer: Callable[[], None]) -> None:

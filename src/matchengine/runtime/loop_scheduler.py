@@ -6,9 +6,14 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from matchengine.security.fair_turns import FairTurns
+
 
 class LoopScheduler:
-    """Made before the loop runs, and used on its thread."""
+    """Made before the loop runs, and used on its thread; clients share the loop by ``turns``."""
+
+    def __init__(self, turns: FairTurns) -> None:
+        self._turns = turns
 
     def soon(self, action: Callable[[], None]) -> None:
         """See :class:`matchengine.edge.grouping.Scheduler`."""
@@ -21,3 +26,11 @@ class LoopScheduler:
     def worked_s(self) -> float:
         """See :class:`matchengine.edge.grouping.Scheduler`."""
         return time.thread_time()
+
+    def is_urgent(self) -> bool:
+        """See :class:`matchengine.edge.grouping.Scheduler`."""
+        return self._turns.is_giving_way
+
+    def begin_group(self) -> None:
+        """See :class:`matchengine.edge.grouping.Scheduler`."""
+        self._turns.replicate()

@@ -106,15 +106,15 @@ class RaftNode:
         self._engine = make_engine(config, machine, self, self.tls)
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
-        scheduler = LoopScheduler()
+        #: Shares the event loop between clients.
+        self.turns = FairTurns(config.quiet_share / 100)
+        scheduler = LoopScheduler(self.turns)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
         self._proposals = GroupedProposals(self._propose, scheduler, GroupingLimits())
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
-        #: Shares the event loop between clients.
-        self.turns = FairTurns(config.quiet_share / 100)
         self._calls = OpenCalls()
         self._standstills = Standstills()
         self._copying = asyncio.Lock()

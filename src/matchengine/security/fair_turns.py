@@ -42,6 +42,8 @@ _ROUND_S: Final = 0.0006
 _TURNS_PER_PIECE: Final = 2
 #: The most pieces of one client that begin at the same moment.
 _AT_ONCE: Final = 8
+#: A round of replication for so many clients counts for none of them.
+_MANY: Final = 4
 
 
 class FairTurns:
@@ -64,6 +66,8 @@ class FairTurns:
         #: When the last turn began, if it gave way.
         self._way_since: float | None = None
         self._is_running = False
+        #: The first clients that have asked since the last round of replication began.
+        self._sharing: set[Hashable] = set()
         #: Of the last round: the pieces of each client, the loop's processor time at its start, and its turns to come.
         self._pieces = 1
         self._round_began_s = 0.0
@@ -81,6 +85,8 @@ class FairTurns:
         """
         now = time.monotonic()
         use, most = self._use.begin(client, now), self._use.most(now)
+        if len(self._sharing) < _MANY:
+            self._sharing.add(client)
         if most <= _BUSY:
             return True
         if use > min(_BUSY, _QUIET * most) or client in self._waiting:
@@ -106,6 +112,15 @@ class FairTurns:
         """What the loop does next is for ``client``, and cannot wait."""
         self._use.begin(client, time.monotonic())
 
+    def replicate(self) -> None:
+        """What the loop does next is for the clients that have asked since the last call.
+
+        Many of them keep their order from round to round, so the last one would seem busy if it were counted.
+        """
+        if len(self._sharing) == _MANY:
+            self.count(None)
+        self._sharing.clear()
+
     def answer(self, client: Hashable) -> None:
         """The client has its answer."""
         if self._first.pop(client, None) is not None:
@@ -123,6 +138,11 @@ class FairTurns:
     def has_busy_client(self) -> bool:
         """Whether a quiet client would go first now."""
         return self._use.most(time.monotonic()) > _BUSY
+
+    @property
+    def is_giving_way(self) -> bool:
+        """Whether busy clients wait until a quiet one has its answer."""
+        return bool(self._first)
 
     def _may_go_on(self, client: Hashable) -> bool:
         now = time.monotonic()

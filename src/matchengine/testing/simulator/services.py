@@ -82,8 +82,12 @@ class ServiceNetwork(ProcessNetwork, Protocol):
         ...
 
 
+#: How often a quiet client keeps a group from waiting for its crowd.
+_URGENT: Final = 0.05
+
+
 class _Scheduler:
-    """See :class:`matchengine.edge.grouping.Scheduler`; the process is busy in some of the pauses."""
+    """See :class:`matchengine.edge.grouping.Scheduler`; the process is busy or in a hurry by chance."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         self._process = process
@@ -99,6 +103,12 @@ class _Scheduler:
 
     def worked_s(self) -> float:
         return self._worked_s
+
+    def is_urgent(self) -> bool:
+        return self._chance.happens(_URGENT)
+
+    def begin_group(self) -> None:
+        """Simulated clients have no turns."""
 
 
 class _WatchedGatherer(CommandGatherer):
