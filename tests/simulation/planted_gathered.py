@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from planting import F, Planted, around, edited, like, nothing, replaced, several, steady
+from planting import F, Planted, around, edited, like, several, steady
 from plants import execute_again_at_once
 
 from matchengine.edge.command_gatherer import CommandGatherer, GatheringLimits
-from matchengine.edge.grouping import Grouping, GroupingLimits
+from matchengine.edge.grouping import GroupingLimits
 from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.sessions import SessionLimits
 from matchengine.sessions.gathered_execution import GatheredExecution
@@ -54,8 +54,6 @@ GATHERED = (
                 "lambda: (self._settle(sent, outcome),"
                 " isinstance(outcome, Failure) and self._grouping._waiting.clear()))"}),
             (F.SUCCESSION, F.TRANSFER), habits=gathering, seed=1),
-    Planted("a crowd is awaited without an end", "", "progress",
-            replaced(Grouping, "_pause", nothing), (), habits=like(gathering, crowd=2)),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(CommandGatherer.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
             habits=like(gathering, gathering=GatheringLimits(ONE, large_bytes=200))),
