@@ -153,7 +153,8 @@ NODE = (
     Planted("why sessions ended is missing from the snapshot", "", "state-machine safety",
             edited(snapshot.snapshot_chunks, {
                 "list(table.endings.values()) if isinstance(table, BoundedTable) else []": "[]"}),
-            (F.SUCCESSION, F.KILL), habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS), seed=7),
+            (F.SUCCESSION, F.KILL), seed=7,
+            habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(2,))),
     Planted("no session ends because it is idle", "", "idle sessions end",
             replaced(SessionExpiry, "expire", nothing), (F.LOSS, F.KILL), steps=3000,
             habits=like(hasty, session_idle_us=2 * SECOND), seed=4),
