@@ -52,7 +52,7 @@ class GroupingLimits(msgspec.Struct, frozen=True):
     groups: int = 2
     crowd: int = 6
     pause_s: float = 0.002
-    busy_s: float = 0.0005
+    busy_s: float = 0.0009
     pauses: int = 5
 
 

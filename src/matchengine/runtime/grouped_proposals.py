@@ -17,12 +17,15 @@ Propose: TypeAlias = Callable[[bytes, Done, bytes], None]
 #: So many commands fill an append.  A command of so many bytes costs more than a round.
 _MOST_WAITING: Final = 64
 _LARGE_BYTES: Final = 4 * 1024
+#: Such commands come in a call each, which costs the client much time as well.  If it runs on the same machine, the
+#: node has less of each pause than with the streams and connections of sessions.
+_CALLS: Final = GroupingLimits(busy_s=0.0005)
 
 
 class GroupedProposals:
     """Passes commands to ``propose`` when :mod:`matchengine.edge.grouping` says so; each counts as a client."""
 
-    def __init__(self, propose: Propose, scheduler: Scheduler, limits: GroupingLimits) -> None:
+    def __init__(self, propose: Propose, scheduler: Scheduler, limits: GroupingLimits = _CALLS) -> None:
         self._propose = propose
         self._grouping = Grouping(self.send_waiting, scheduler, limits)
         self._waiting: list[tuple[bytes, Done, bytes]] = []

@@ -17,7 +17,6 @@ from matchengine.bind_errors import bind_failure, can_bind
 from matchengine.config import NodeConfig
 from matchengine.edge import linearizable_read
 from matchengine.edge.command_gatherer import CommandGatherer
-from matchengine.edge.grouping import GroupingLimits
 from matchengine.engine import Done, EngineStatus, Failure, LocalReplica, Outcome, Settle
 from matchengine.engines.choose import make_engine
 from matchengine.engines.outlasting import outlast
@@ -111,7 +110,7 @@ class RaftNode:
         scheduler = LoopScheduler(self.turns)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
-        self._proposals = GroupedProposals(self._propose, scheduler, GroupingLimits())
+        self._proposals = GroupedProposals(self._propose, scheduler)
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
