@@ -101,7 +101,8 @@ def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
     deposed, *others = cluster.members
     for attempt in itertools.count():
         stale = f"stale-{attempt}-"
-        written = cluster.writes_alone(deposed, [f"{stale}{number}" for number in range(5)])
+        # Large words: small ones would wait in a leader of ours until the first ones are committed.
+        written = cluster.writes_alone(deposed, [f"{stale}{number}".ljust(4096, "x") for number in range(5)])
         if written:
             break
         assert attempt < MOST_ATTEMPTS
