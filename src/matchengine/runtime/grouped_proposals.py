@@ -12,7 +12,7 @@ from matchengine.edge.grouping import Grouping, GroupingLimits, Scheduler
 from matchengine.engine import Done, Failure, Outcome
 
 #: See :meth:`matchengine.engine.LocalReplica.propose`.
-Propose: TypeAlias = Callable[[bytes, Done, bytes], None]
+ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 
 #: So many commands fill an append.  A command of so many bytes costs more than a round.
 _MOST_WAITING: Final = 64
@@ -25,7 +25,7 @@ _CALLS: Final = GroupingLimits(busy_s=0.0005)
 class GroupedProposals:
     """Passes commands to ``propose`` when :mod:`matchengine.edge.grouping` says so; each counts as a client."""
 
-    def __init__(self, propose: Propose, scheduler: Scheduler, limits: GroupingLimits = _CALLS) -> None:
+    def __init__(self, propose: ProposeEntry, scheduler: Scheduler, limits: GroupingLimits = _CALLS) -> None:
         self._propose = propose
         self._grouping = Grouping(self.send_waiting, scheduler, limits)
         self._waiting: list[tuple[bytes, Done, bytes]] = []
