@@ -17,7 +17,15 @@ from mutations import mutated
 #: Far above what a seed's decoding takes, far below what a length field can ask for.
 MEMORY_BYTES = 48 * 1024 * 1024
 #: These go through files or decompress; each run costs a hundred times another one's.
-SLOW = {"flash recording", "compressed recording", "lobster recording", "packed batch", "session entry"}
+SLOW = {
+    "flash recording",
+    "compressed recording",
+    "lobster recording",
+    "packed batch",
+    "session entry",
+    "batch of any kind",
+    "full exchange snapshot",
+}
 
 
 @pytest.fixture(autouse=True)
@@ -50,6 +58,14 @@ def test_changed_bytes_are_taken_or_refused(name):
         except Exception as error:
             error.add_note(f"seed {seed}: {data!r}")
             raise
+
+
+def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
+    decoder, random, left = DECODERS["FIX stream"], Random(0), 2_000_000
+    while left > 0:
+        data = mutated(decoder, random)
+        decoder.check(data)
+        left -= len(data)
 
 
 @pytest.mark.parametrize("name", DECODERS)
