@@ -106,7 +106,7 @@ async def main(data: Path, rounds: int) -> None:
 def kept_busy(processors: Sequence[int]) -> Iterator[None]:
     """Run a loop on each of these processors whenever nothing else does.
 
-    Processors of a virtual machine may share a core, so that one is slower while the other works, whatever that work is.
+    Processors of a virtual machine may share a core, so that one is slower while the other does any work.
     """
     loops = [multiprocessing.get_context("spawn").Process(target=_spin, args=(each,)) for each in processors]
     try:
