@@ -61,6 +61,21 @@ def test_large_entries_go_to_all_followers_at_once() -> None:
     assert sizes(bench, "n3") == [2]
 
 
+def test_many_small_entries_wait_no_longer_than_few() -> None:
+    """Otherwise commits would wait for one lag per append when the other follower falls silent."""
+    bench = Bench(max_lag_ticks=LAG, max_append_entries=4).lead()
+    for _ in range(14):
+        bench.propose(Command(b"x"))
+    while sizes(bench, "n2"):
+        bench.accept("n2")
+    bench.propose(Command(b"x"))
+    while sizes(bench, "n3"):
+        bench.accept("n3")
+    bench.tick(LAG)
+    bench.accept("n3")
+    assert bench.status.commit_index == bench.status.last_index
+
+
 def test_the_target_of_a_transfer_gets_its_entries_at_once() -> None:
     bench = leader()
     bench.propose(Command(b"x"))

@@ -38,10 +38,11 @@ def is_due(core: Core, progress: Progress) -> bool:
         return False  # the window is full
     if progress.next > core.log.last_index:
         return _news_is_due(core, progress)
-    if entries_can_wait(core, progress):
-        return False
     # Small appends wait while others are in flight: what arrives meanwhile shares one request and one sync of the disk.
-    return progress.inflight_requests < config.max_partial_requests or _fills_a_request(core, progress)
+    if progress.inflight_requests < config.max_partial_requests and not entries_can_wait(core, progress):
+        return True
+    # A full one never waits.  A spare follower would get only one per lag, and fall further and further behind.
+    return _fills_a_request(core, progress)
 
 
 def _fills_a_request(core: Core, progress: Progress) -> bool:
