@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from solo import Bench
 
+from matchengine.raft.log import APPLY_ENTRIES
 from matchengine.raft.messages import AppendEntries
 from matchengine.raft.proposals import ChangeKind, ChangeMembership, Command, TransferLeadership
 from matchengine.raft.types import Entry
@@ -129,6 +130,15 @@ def test_a_slow_disk_delays_the_state_machine_only_for_the_lag() -> None:
     assert bench.applied == []
     bench.tick()
     assert len(bench.applied) == 2
+
+
+def test_entries_of_several_batches_wait_for_one_lag_together() -> None:
+    bench, last = Bench(max_lag_ticks=LAG), 3 * APPLY_ENTRIES
+    bench.ask(AppendEntries(1, 1, 1, tuple(Entry(index, 1, data=b"x") for index in range(2, last + 1)), 0))
+    bench.auto_write = False
+    bench.receive(AppendEntries(1, last, 1, (Entry(last + 1, 1, data=b"x"),), last))
+    bench.tick(LAG)
+    assert len(bench.applied) == last
 
 
 def test_large_entries_are_applied_at_once() -> None:

@@ -188,7 +188,8 @@ class Raft:
         if self._leadership is not None:
             self._leadership.flush()
         apply = core.log.take_apply() if self._is_apply_due else ()
-        if apply:
+        # What did not fit into this batch has waited as long, and must not begin its wait again.
+        if apply and not core.log.can_apply:
             self._apply_waited = 0
         ready = Ready(
             core.writes.take(core.now),
