@@ -1,7 +1,7 @@
 """What browser pages and WebSocket clients at one web gateway cost the nodes, also if they or the gateway hang.
 
 Two equal clusters differ by a tenth, so there is only one.  The same piece of a recorded flow goes through it again and
-again, for each case in turn.  A gateway and its clients are started before a piece and ended after it.
+again, once for each case in a round.  A gateway and its clients are started before a piece and ended after it.
 
 Trades are sent in rounds, so some work for a piece is done after its last answer.  The processor time for that is added
 to the time of the piece.
@@ -19,6 +19,7 @@ import contextlib
 import math
 import multiprocessing
 import os
+import random
 import signal
 import statistics
 import time
@@ -137,8 +138,10 @@ async def compare(commands: bytes, processors: Processors, cases: Sequence[Case]
         _confine(market.pids.values(), processors.exchange)
         try:
             await market.measure(Case.ALONE)  # the nodes take their memory
-            for number in range(rounds):
-                for case in reversed(cases) if number % 2 else cases:
+            chance = random.Random(0)
+            for _ in range(rounds):
+                # Snapshots come every few pieces, and in a fixed order they would always meet the same cases.
+                for case in chance.sample(cases, len(cases)):
                     pieces[case].append(await market.measure(case))
         finally:
             _confine([os.getpid()], every)

@@ -151,7 +151,7 @@ def compare_builds(seed, other=WithoutFastPath, batches=30):
     """AssertionError unless the kernel with the fast path tells the same as ``other``; returns the counts."""
     chance, counts = random.Random(seed), Counter()
     # Not level 1, where an iceberg of an extreme quantity may trade in 2^63 parts.
-    flow, level = PlainFlow(chance), chance.choice((0, 2, 3, NEWEST_LEVEL, NEWEST_LEVEL))
+    flow, level = PlainFlow(chance), chance.choice((0, *range(2, NEWEST_LEVEL), NEWEST_LEVEL, NEWEST_LEVEL))
     with counting(counts):
         builds = (MatchingEngine, other)
         engines = [listed(build(seed, level=level, is_recorded=seed % 4 != 0), INSTRUMENTS) for build in builds]
