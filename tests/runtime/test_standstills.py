@@ -73,8 +73,8 @@ def test_a_client_that_took_too_much_is_refused_alone(time):
     assert time.slept == [0.0] * 3
 
 
-@pytest.mark.parametrize(("seconds", "apart_s"), [(0.1, 1.0), (3.0, 5.0)])
-def test_snapshots_take_a_tenth_of_the_time_unless_they_are_long(time, seconds, apart_s):
+@pytest.mark.parametrize(("seconds", "apart_s"), [(0.01, 1.0), (3.0, 5.0)])
+def test_snapshots_take_a_hundredth_of_the_time_unless_they_are_long(time, seconds, apart_s):
     async def scenario():
         stops = Standstills()
         CLIENT.set("ada")

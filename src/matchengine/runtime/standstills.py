@@ -20,8 +20,8 @@ T = TypeVar("T")
 #: The part of the time that one client may take in the long run, and what it may take at once, in seconds.
 SHARE: Final = 0.1
 AT_ONCE_S: Final = 0.05
-#: Every order waits for a copy of the state, so a client may have copies made only for this part of the time.  That
-#: adds no more than so many seconds to its wait: a large copy is rare anyway.
+#: Every order waits for a copy of the state, or for the syncs of a snapshot, so a client may have either made only for
+#: this part of the time.  That adds no more than so many seconds to its wait: a large one is rare anyway.
 COPY_SHARE: Final = 0.01
 _LONGEST_FOR_COPY_S: Final = 2.0
 #: A client that would have to wait longer is refused, in seconds.
@@ -55,7 +55,7 @@ class Turn:
 
     def spend_on_snapshot(self, seconds: float) -> None:
         """Count the duration of a snapshot.  Orders go on meanwhile, but their syncs wait for its syncs."""
-        self.spend(min(seconds, SHARE * (seconds + _LONGEST_FOR_COPY_S)))
+        self.spend(SHARE * min(seconds / COPY_SHARE, seconds + _LONGEST_FOR_COPY_S))
 
     def spend(self, seconds: float) -> None:
         """Count work."""
