@@ -72,9 +72,13 @@ BUGS = {
 
 @pytest.mark.parametrize("rule", BUGS)
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
-    code, report, story = short_run(tmp_path, 14, rule)
-    assert code == 1, story
-    assert "a check has failed" in story  # while the run went on
+    for _ in range(4):
+        code, report, story = short_run(tmp_path, 14, rule)
+        assert code == 1, story
+        assert "a check has failed" in story  # while the run went on
+        # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
+        if BUGS[rule](report) or "is committed here with another term" not in story:
+            break
     assert BUGS[rule](report), story
 
 
