@@ -7,7 +7,7 @@ from typing import Final
 
 from matchengine.errors import NewerVersionError
 from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError
+from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError, few_orders
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.feeds.history import HISTORY_BATCHES, HISTORY_BYTES, AppliedBatch, History
 from matchengine.feeds.phase_changes import BegunPhase, PhaseChanges
@@ -95,6 +95,20 @@ class RecordedExchange(ExchangeStateMachine):
         self.phases.reach(entry.index - 1)
         changed = changed_bookings(entry.data, self.engine)
         return _RecordedExecution(self, entry.index, self._begin(entry), changed)
+
+    def begin_or_answer(self, entry: Entry) -> bytes | Execution:
+        """See :class:`matchengine.state_machine.Prompt`."""
+        engine = self.engine
+        if not few_orders(entry.data) or entry.level != engine.level:
+            return self.begin(entry)
+        self.history.is_current = False
+        self.phases.reach(entry.index - 1)
+        begun = engine.begin_few(self._screened(entry), entry.appended_at)
+        if isinstance(begun, BatchExecution):
+            return _RecordedExecution(self, entry.index, begun, set())
+        answer, updates = begun
+        self.history.add(AppliedBatch(entry.index, engine.time, (), (answer,), updates))
+        return answer
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :meth:`MatchingEngine.restore`."""

@@ -77,6 +77,15 @@ class Interruptible(Protocol):
         ...
 
 
+@runtime_checkable
+class Prompt(Protocol):
+    """An interruptible machine that answers short commands of sessions without steps, which cost more than those."""
+
+    def begin_or_answer(self, entry: Entry) -> bytes | Execution:
+        """The answer to a command that needs little work; for any other what ``begin`` returns."""
+        ...
+
+
 def finish(execution: Execution) -> tuple[bytes, ...]:
     """Take all steps that are left, one after the other; the chunks of the answer."""
     while (chunks := execution.step()) is None:

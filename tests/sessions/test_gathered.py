@@ -298,7 +298,8 @@ def test_the_machine_learns_which_client_sent_each_command():
             return [entry.client.encode() for entry in entries]
 
     log = GatheringLog()
-    log.machine.inner = Clients()
+    log.machine = SessionMachine(Clients())
+    log.put(raise_levels_envelope(Levels(log.level, 0)))
     one = log.open()
     other = log.put(open_envelope("trader tom", 17)).value
     assert [answer.payload for answer in log.put_all(C(one, 1, 0, b""), C(other, 1, 0, b""))] == [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from planting import F, Planted, around, edited, like, several, steady
+from planting import F, Planted, around, edited, like, steady
 from plants import execute_again_at_once
 
 from matchengine.edge.command_gatherer import CommandGatherer, GatheringLimits
@@ -22,19 +22,17 @@ compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=G
 GATHERED = (
     # --- the entry ---
     Planted("the commands of an entry are executed backwards", "", "own answers",
-            several(
-                edited(GatheredExecution.step, {
-                    "self._commands[len(self._answers)]": "self._commands[-1 - len(self._answers)]",
-                    "encode_answers(self._index, self._answers)": "encode_answers(self._index, self._answers[::-1])"}),
-                edited(GatheredExecution._go_on_with, {
-                    "len(self._answers)": "len(self._commands) - 1 - len(self._answers)"})),
+            edited(GatheredExecution.step, {
+                "commands[place]": "commands[-1 - place]",
+                "self._begin(command, place)": "self._begin(command, len(commands) - 1 - place)",
+                "encode_answers(self._index, answers)": "encode_answers(self._index, answers[::-1])"}),
             (F.SUCCESSION,), habits=gathering),
     Planted("a retry in the entry of its first attempt is executed again", "", "exactly once",
             around(SessionMachine, "_command", execute_again_at_once), (F.SUCCESSION, F.PAUSE), habits=slow, seed=3),
     Planted("gathered commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._gathered, {
-                "self._command(entry, command, place)":
-                "self._command(entry, msgspec.structs.replace(command, acknowledged=0), place)"}),
+                "partial(self._command, entry)":
+                "lambda each, place: self._command(entry, msgspec.structs.replace(each, acknowledged=0), place)"}),
             (F.SUCCESSION,), habits=gathering),
     # --- the leader ---
     Planted("answers are told in the order of their size", "", "acknowledged commands kept",

@@ -122,7 +122,7 @@ NODE = (
     Planted("a gap in the numbers of a session is accepted", "", "acknowledged commands kept",
             edited(SessionTable.admit, {"sequence != session.last + 1": "False"}), (F.SUCCESSION,), habits=steady),
     Planted("an acknowledgement takes one answer too many", "", "progress",
-            edited(Session.acknowledge, {"min(sequence, self.last)": "min(sequence + 1, self.last)"}),
+            edited(Session.acknowledge, {"self.acknowledged < sequence": "self.acknowledged <= sequence"}),
             (F.SUCCESSION,), habits=steady, seed=1),
     Planted("a session that ends leaves its bytes behind", "", "held answers",
             edited(SessionTable.close, {"self.answer_bytes -= session.answer_bytes": "pass"}),

@@ -112,3 +112,16 @@ INSTRUMENT_ANSWER: Final = Struct("<II")
 
 class NewerLayoutError(Exception):
     """A batch has a layout version above :data:`VERSION`; executing it by older rules would make replicas differ."""
+
+
+#: The header and the count of each batch of few orders, by its size.
+_FEW_ORDERS: Final = {
+    BATCH_HEADER.size + count * COMMAND.size: (BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count), count)
+    for count in range(1, 17)
+}
+
+
+def few_orders(batch: bytes) -> int:
+    """The number of commands in a well-formed batch of 1 to 16 orders; 0 for any other bytes."""
+    found = _FEW_ORDERS.get(len(batch))
+    return found[1] if found and batch.startswith(found[0]) else 0

@@ -47,6 +47,8 @@ _FAST_PATH: Final = fast_path.run if IS_COMPILED else None
 #: Work per step: this many fills, or a quarter as many commands.  It takes 1 to 2 ms, or several if every order is in
 #: another part of the memory.  A batch of 1,000 orders nearly always fits, because a node pauses between steps.
 _WORK: Final = 5120 if IS_COMPILED else 512
+#: The work within which a batch of few orders is answered without steps.
+_LITTLE_WORK: Final = _WORK // 8
 #: Price levels that a quote adds up without letting other threads run.
 _LEVELS: Final = 8192 if IS_COMPILED else 512
 #: Orders that are restored without letting other threads run.
@@ -59,9 +61,10 @@ TWO_32: Final = 2**32
 class MatchingEngine(BaseEngine):
     """Price-time priority over several instruments.
 
-    Only :meth:`execute`, :meth:`begin` and :meth:`restore` change the state.  The cost of a query grows with its
-    result; for prices that is the number of levels, not of orders.  ``seed`` is for the hash table of the clients'
-    order ids.  If it is secret, clients cannot choose ids that collide.  No answer and no state depends on it.
+    Only :meth:`execute`, :meth:`begin`, :meth:`begin_few` and :meth:`restore` change the state.  The cost of a query
+    grows with its result; for prices that is the number of levels, not of orders.  ``seed`` is for the hash table of
+    the clients' order ids.  If it is secret, clients cannot choose ids that collide.  No answer and no state depends
+    on it.
     ``is_recorded`` says whether :meth:`take_updates` will be called.
     """
 
@@ -93,6 +96,16 @@ class MatchingEngine(BaseEngine):
         if answer is None:
             self._begin_orders(orders)
         return BatchExecution(self._kernel, answer)
+
+    def begin_few(self, batch: bytes, time_ns: int) -> tuple[bytes, tuple[bytes, ...]] | BatchExecution:
+        """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`; usually the answer and the book updates.
+
+        Then there are no steps, no notices and no phases.  To ask for them would cost more than the orders.
+        """
+        if time_ns > self._time:
+            self._time = min(time_ns, MAX_INT64)
+        kernel = self._kernel
+        return kernel.execute(batch, BATCH_HEADER.size, self._time, _LITTLE_WORK) or BatchExecution(kernel, None)
 
     def _begin_orders(self, batch: bytes) -> None:
         self._kernel.begin(batch, BATCH_HEADER.size, self._time)

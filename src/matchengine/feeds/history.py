@@ -32,7 +32,10 @@ class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
     @property
     def size(self) -> int:
         """Memory in bytes."""
-        return _OVERHEAD + sum(map(len, self.notices + self.answer + self.updates))
+        size = _OVERHEAD
+        for chunk in self.notices + self.answer + self.updates:  # for a few chunks, twice as fast as ``sum``
+            size += len(chunk)
+        return size
 
 
 def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:
@@ -78,7 +81,8 @@ class History:
 
     def add(self, batch: AppliedBatch) -> None:
         """Add what has just been executed."""
-        self.forget_if_outdated()
+        if self._is_outdated:
+            self.forget_if_outdated()
         self._batches.append(batch)
         self._bytes += batch.size
         while (self._bytes > self.most_bytes or len(self._batches) > self.most_batches) and len(self._batches) > 1:

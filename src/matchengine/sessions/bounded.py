@@ -13,7 +13,6 @@ from operator import itemgetter
 
 import msgspec
 
-from matchengine.answers import Answer
 from matchengine.sessions.envelopes import LastEntry, SessionStatus, answered_at
 from matchengine.sessions.table import Session, SessionLimits, SessionTable
 
@@ -136,12 +135,6 @@ class BoundedTable(SessionTable):
     def end_named(self, name: str, index: int) -> int:
         """Close all sessions of this name; returns how many."""
         return self._end_all([(i, s) for i, s in self.sessions.items() if s.name == name], index)
-
-    def keep(self, session: Session, answer: Answer) -> None:
-        """Keep the answer to the session's next command, and close other sessions if they hold too much."""
-        super().keep(session, answer)
-        if self.answer_bytes > self.limits.answer_bytes:
-            self._make_room(session)
 
     def _make_room(self, executing: Session) -> None:
         """Close sessions that hold more than their allowance, until all answers fit.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import starmap, takewhile
 
 import msgspec
@@ -35,6 +36,7 @@ from matchengine.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimit
 from matchengine.state_machine import (
     Execution,
     Interruptible,
+    Prompt,
     StateMachine,
     answers_of,
     begin_state_hash,
@@ -62,7 +64,7 @@ class SessionMachine:
     def __init__(self, inner: StateMachine, limits: SessionLimits | None = None) -> None:
         """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour."""
         self.inner = inner
-        self._interruptible = inner if isinstance(inner, Interruptible) else None
+        self._begin_inner = _beginning_of(inner)
         self._limits = limits
         self._table = self._new_table(0)
         #: The cluster's feature levels as of the last entry.
@@ -275,7 +277,7 @@ class SessionMachine:
         commands = decode_commands(entry.data)
         if commands is None:
             return encode_answer(SessionStatus.MALFORMED)
-        return GatheredExecution(entry.index, commands, lambda command, place: self._command(entry, command, place))
+        return GatheredExecution(entry.index, commands, partial(self._command, entry))
 
     def _compressed(self, entry: Entry) -> Answer | Execution:
         command = decode_compressed(entry.data)
@@ -302,10 +304,17 @@ class SessionMachine:
             self.levels.machine,
             session.name,
         )
-        if self._interruptible is not None:
-            return _Command(self._table, session, (entry.index, place), self._interruptible.begin(command))
-        (result,) = answers_of(self.inner, (command,))
-        return _keep(self._table, session, (entry.index, place), result)
+        begun = self._begin_inner(command)
+        if isinstance(begun, bytes):
+            return self._table.keep(session, encode_answer(SESSION_OK, entry.index, begun, place))
+        return _Command(self._table, session, (entry.index, place), begun)
+
+
+def _beginning_of(machine: StateMachine) -> Callable[[Entry], bytes | Execution]:
+    """What begins a command in the cheapest way that ``machine`` has."""
+    if not isinstance(machine, Interruptible):
+        return lambda entry: answers_of(machine, (entry,))[0]
+    return machine.begin_or_answer if isinstance(machine, Prompt) else machine.begin
 
 
 def _name_of(raw_name: bytes) -> str | None:
@@ -360,11 +369,5 @@ class _Command:
         chunks = self._execution.step()
         if chunks is None:
             return None
-        return chunks_of(_keep(self._table, self._session, self._where, from_chunks(chunks)))
-
-
-def _keep(table: SessionTable, session: Session, where: tuple[int, int], result: Answer) -> Answer:
-    index, place = where
-    answer = encode_answer(SESSION_OK, index, result, place)
-    table.keep(session, answer)
-    return answer
+        index, place = self._where
+        return chunks_of(self._table.keep(self._session, encode_answer(SESSION_OK, index, from_chunks(chunks), place)))

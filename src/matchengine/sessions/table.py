@@ -73,8 +73,8 @@ class Session:
 
     def acknowledge(self, sequence: int) -> int:
         """Drop the answers up to ``sequence``; returns the bytes freed."""
-        freed, until = 0, min(sequence, self.last)
-        while self.acknowledged < until:
+        freed = 0
+        while self.acknowledged < sequence and self.acknowledged < self.last:
             self.acknowledged += 1
             freed += size_of(self.answers.pop(self.acknowledged))
         self.answer_bytes -= freed
@@ -114,9 +114,8 @@ class SessionTable:
         return SessionStatus.TOO_MANY_SESSIONS if full else SessionStatus.OK
 
     def is_full(self, session: Session) -> bool:
-        """Whether the session must acknowledge answers before it may execute another command."""
-        # A session without answers may always execute one, or the others could lock it out.
-        beyond_all = bool(session.answers) and self.answer_bytes >= self.limits.answer_bytes
+        """Whether a session that holds answers must acknowledge some before it may execute another command."""
+        beyond_all = self.answer_bytes >= self.limits.answer_bytes
         return beyond_all or self.is_full_with(len(session.answers), session.answer_bytes)
 
     def is_full_with(self, answers: int, answer_bytes: int) -> bool:
@@ -180,12 +179,19 @@ class SessionTable:
         if sequence != session.last + 1:
             # A command before it was lost.  Executing this one would change the order in which the client sent them.
             return SessionStatus.SEQUENCE_GAP
-        return SessionStatus.SESSION_FULL if self.is_full(session) else SESSION_OK
+        # A session without answers may always execute a command, or the others could lock it out.
+        return SessionStatus.SESSION_FULL if session.answers and self.is_full(session) else SESSION_OK
 
-    def keep(self, session: Session, answer: Answer) -> None:
-        """Keep the answer to the session's next command."""
+    def keep(self, session: Session, answer: Answer) -> Answer:
+        """Keep the answer to the session's next command, and return it."""
         session.last += 1
         session.answers[session.last] = answer
         size = size_of(answer)
         session.answer_bytes += size
         self.answer_bytes += size
+        if self.answer_bytes > self.limits.answer_bytes:
+            self._make_room(session)
+        return answer
+
+    def _make_room(self, executing: Session) -> None:
+        """All answers together exceed their limit.  At this level, :meth:`is_full` refuses further commands."""

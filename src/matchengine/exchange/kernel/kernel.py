@@ -126,6 +126,19 @@ class Kernel:
         self._is_broken = False
         return chunks
 
+    def execute(self, batch: bytes, at: i64, time: i64, work: i64) -> tuple[bytes, tuple[bytes, ...]] | None:
+        """:meth:`begin` and one :meth:`step`; then the answer and the book updates, if there is nothing else to take.
+
+        Otherwise None, and the batch goes on with another step.
+        """
+        self.begin(batch, at, time)
+        if not self.step(work):
+            return None
+        books = self._books
+        if books.reports.chunks or len(books.notices) != 0 or books.rules.begun or books.rules.hides_others:
+            return None
+        return self.finish()[0], self.take_updates()
+
     def own_reports(self, at: i64) -> OwnReports | None:
         """What picks the sender's reports, after a batch whose records begin at ``at``; None if it gets them all."""
         self._require_sound()

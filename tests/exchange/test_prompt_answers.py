@@ -1,0 +1,93 @@
+"""Few orders are answered without steps, and nothing else differs from an execution in steps."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+from exchange_tools import BUY, SELL, batch, instrument_batch, market, new, reports
+from random_batches import random_banded_batch, random_batch, random_unseen_batch
+
+from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.layout import BATCH_HEADER, few_orders
+from matchengine.exchange.types import A_DAY, MAX_INT64, Reason
+from matchengine.exchange_machine import RecordedExchange
+from matchengine.raft.types import Entry
+from matchengine.state_machine import finish
+
+
+class Pair:
+    """Two exchanges that get the same entries; ``prompt`` is asked to answer without steps."""
+
+    def __init__(self, level=NEWEST_LEVEL):
+        self.stepping, self.prompt = RecordedExchange(), RecordedExchange()
+        self.level, self.index, self.at_once = level, 0, 0
+        for symbol in (b"S1", b"S2"):
+            self.put(instrument_batch(symbol))
+
+    def put(self, packed, time=1, client=""):
+        self.index += 1
+        entry = Entry(self.index, 1, data=packed, appended_at=time, level=self.level, client=client)
+        expected, begun = b"".join(finish(self.stepping.begin(entry))), self.prompt.begin_or_answer(entry)
+        if isinstance(begun, bytes):
+            self.at_once += 1
+        else:
+            assert not self.prompt.history.is_current
+        assert (begun if isinstance(begun, bytes) else b"".join(finish(begun))) == expected
+        assert told(self.prompt, self.index) == told(self.stepping, self.index)
+        return expected
+
+    def restore(self):
+        snapshot = list(self.stepping.snapshot())
+        assert b"".join(self.prompt.snapshot()) == b"".join(snapshot)
+        self.stepping.restore(snapshot)
+        self.prompt.restore(snapshot)
+
+
+def told(exchange, index):
+    """What followers can learn after an entry."""
+    history, phases = exchange.history, exchange.phases
+    changes = [(phases.between(symbol, 0, index), phases.known_after(symbol, index)) for symbol in ("S1", "S2")]
+    return history.is_current, history.begin, history.end, history[history.end - 1], changes
+
+
+@pytest.mark.parametrize("kind", [random_batch, random_unseen_batch, random_banded_batch])
+@pytest.mark.parametrize("seed", range(4))
+def test_answers_history_and_state_are_those_of_steps(kind, seed):
+    chance, pair, time = random.Random(seed), Pair(level=NEWEST_LEVEL - seed), 1
+    for _ in range(300):
+        time += chance.choice((-1, 0, 1, 2, A_DAY // 9 * (seed % 2)))
+        pair.put(kind(chance, 4), max(time, 0))
+        if chance.random() < 0.02:
+            pair.restore()
+        if chance.random() < 0.02:
+            pair.level = min(pair.level + 1, NEWEST_LEVEL)
+    pair.restore()
+    assert pair.at_once > 20
+
+
+def test_an_order_with_many_fills_goes_on_in_steps():
+    pair = Pair()
+    pair.put(batch(*(new(number, SELL, 1, 100) for number in range(1, 1001))))
+    assert len(reports(pair.put(batch(market(2000, BUY, 1000))))) == 2001
+    assert pair.at_once == 0
+
+
+def test_a_trader_needs_its_grant_all_the_same():
+    pair = Pair()
+    (report,) = reports(pair.put(batch(new(1, BUY, 1, 100)), client="trader tom"))
+    assert (report.reason, pair.at_once) == (Reason.ACCOUNT_NOT_GRANTED, 1)
+
+
+def test_a_stamp_beyond_what_a_snapshot_holds_is_cut():
+    pair = Pair()
+    pair.put(batch(new(1, BUY, 1, 100)), 2**64 - 1)
+    assert (pair.prompt.engine.time, pair.at_once) == (MAX_INT64, 1)
+
+
+def test_only_well_formed_batches_are_few_orders():
+    order = new(1, BUY, 1, 100)
+    assert [few_orders(batch(*[order] * count)) for count in (0, 1, 2, 16, 17)] == [0, 1, 2, 16, 0]
+    one = batch(order)
+    changed = [one[:at] + bytes([one[at] ^ 2]) + one[at + 1 :] for at in range(BATCH_HEADER.size)]
+    assert not any(map(few_orders, (b"", one[:-1], one + b"\0", one + order, *changed)))
