@@ -329,6 +329,27 @@ def test_no_more_than_so_many_orders_are_unanswered(bench):
     assert bench.read() == reports(*range(1, 1001))
 
 
+def test_orders_that_come_one_by_one_have_the_same_bounds(bench):
+    sent = orders(*range(1, 2 * CONNECTION_LIMITS.unanswered))
+    for request in sent:
+        bench.send(request)
+    assert (len(bench.proposed), bench.is_reading) == (CONNECTION_LIMITS.unanswered, False)
+    together = Bench().open()
+    together.send(*sent)
+    assert bench.connection.memory._node.used == together.connection.memory._node.used
+    while bench.waiting:
+        bench.settle(0)
+    assert bench.read() == reports(*range(1, len(sent) + 1))
+
+
+def test_a_read_that_looks_like_a_frame_may_be_the_rest_of_another(bench):
+    (inner,) = orders(9)
+    frame = Orders(1, 0, 0, inner.encode()).encode()
+    bench.connection.received(frame.removesuffix(inner.encode()))
+    bench.connection.received(inner.encode())
+    assert bench.proposed == [(5, 1)]
+
+
 def test_no_more_than_so_many_bytes_are_unanswered(bench):
     batch = bytes(60_000)
     bench.send(*orders(*range(1, 31), batch=batch))

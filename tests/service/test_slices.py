@@ -36,16 +36,18 @@ def test_slices_are_the_answer_from_a_position_on(seed):
     data = rng.randbytes(header + count * unit)
     cut = rng.randrange(header, len(data) + 1)
     position = rng.randrange(count + 1)
-    answer = SessionAnswer(SessionStatus.OK, 0, (data[:cut], data[cut:]))
-    parts = list(slices(SimpleNamespace(position=position), answer, header=header, unit=unit, size=size))
-    assert b"".join(part.data for part in parts) == data[header + position * unit :]
-    assert [part.position for part in parts] == list(range(position, count, size) or [position])
-    assert [part.more for part in parts] == [True] * (len(parts) - 1) + [False]
+    for payload in (data, (data[:cut], data[cut:])):
+        answer = SessionAnswer(SessionStatus.OK, 0, payload)
+        found = slices(SimpleNamespace(position=position), answer, header=header, unit=unit, size=size)
+        parts, positions, mores = zip(*found, strict=True)
+        assert b"".join(parts) == data[header + position * unit :]
+        assert list(positions) == list(range(position, count, size) or [position])
+        assert list(mores) == [True] * (len(parts) - 1) + [False]
 
 
 def test_no_slice_begins_behind_the_end():
     with pytest.raises(InvalidArgumentError, match="position: 4 is after the end of the answer, at 3"):
-        next(slices(SimpleNamespace(position=4), SessionAnswer(SessionStatus.OK, 0, b"abc")))
+        slices(SimpleNamespace(position=4), SessionAnswer(SessionStatus.OK, 0, b"abc"))
 
 
 class Echo:

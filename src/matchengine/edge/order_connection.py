@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Final, NamedTuple, Protocol, cast
+from typing import Final, NamedTuple, Protocol
 
 from matchengine.edge.order_frames import (
+    HEAD_BYTES,
     MAX_REQUEST_LENGTH,
     ClientFrame,
     Close,
@@ -25,6 +26,8 @@ from matchengine.edge.order_frames import (
     Resume,
     SessionReply,
     decode_request,
+    encode_whole_reports,
+    lone_orders,
 )
 from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.edge.slices import SLICE_BYTES, slices
@@ -160,15 +163,21 @@ class OrderConnection:
         """Take the next bytes of the client."""
         if self._is_closing:
             return
-        self._reader.feed(data)
+        # A client that waits for each answer sends one frame at a time, which need not pass the reader.
+        orders = None if self._is_paused or self._reader.size or not self.session_id else lone_orders(data)
+        if orders is None:
+            self._reader.feed(data)
         if not self._is_paused:
-            self._read()
+            self._read(orders, len(data) - HEAD_BYTES)
 
-    def _read(self) -> None:
-        """Take the frames that have arrived, as far as the bounds allow."""
+    def _read(self, lone: Orders | None = None, size: int = 0) -> None:
+        """Take the frames that have arrived, as far as the bounds allow; or only ``lone``, with fields of ``size``."""
         was_paused, self._is_paused = self._is_paused, False
         try:
-            self._is_resting = self._take_some()
+            if lone is None:
+                self._is_resting = self._take_some()
+            else:
+                self._propose(lone, size)
         except MatchEngineError as error:
             self.fail(error)
         if self._is_closing:
@@ -216,12 +225,15 @@ class OrderConnection:
         request = decode_request(kind, body)
         if isinstance(request, Orders):
             self._require_session(kind, is_open=True)
-            self._node.check(self.session_id, request)
-            self._node.propose(self.session_id, request, self._add(request, len(body)).settle)
+            self._propose(request, len(body))
             return
         self._require_session(kind, is_open=not isinstance(request, Open | Resume))
         self._is_changing, self.has_asked = not isinstance(request, KeepAlive), True
         self._node.ask(request, self.session_id, self.caller, self._add(request, len(body)).settle)
+
+    def _propose(self, orders: Orders, size: int) -> None:
+        self._node.check(self.session_id, orders)
+        self._node.propose(self.session_id, orders, self._add(orders, size).settle)
 
     def _require_session(self, kind: int, *, is_open: bool) -> None:
         if bool(self.session_id) is is_open:
@@ -304,15 +316,13 @@ class OrderConnection:
 
     def _write_reports(self, first: _Unanswered, outcome: Outcome) -> bool:
         if first.slices is None:
-            orders, reply = cast("Orders", first.request), decode_answer(outcome.result)
-            payload = reply.payload
-            if isinstance(payload, bytes) and len(payload) <= self._limits.slice_bytes and not orders.position:
-                # Most answers are small.  This costs half of what a single slice does.
-                self._link.write(
-                    ReportsFrame(orders.sequence, reply.status, reply.value, reply.place, 0, False, payload).encode()
-                )
+            orders, answer = first.request, outcome.result
+            assert isinstance(orders, Orders)
+            if isinstance(answer, bytes) and len(answer) <= self._limits.slice_bytes and not orders.position:
+                # Most answers are small.  This costs a quarter of what a single slice does.
+                self._link.write(encode_whole_reports(orders.sequence, answer))
                 return True
-            first.slices = _reports(orders, reply, self._limits.slice_bytes)
+            first.slices = _reports(orders, decode_answer(answer), self._limits.slice_bytes)
         part = next(first.slices)
         self._link.write(part.encode())
         if part.more:

@@ -34,9 +34,8 @@ def propose_checked(node: CommandNode, machine: SessionMachine, command: Session
     It is refused without an entry as in :mod:`matchengine.edge.session_requests`.  No read has to confirm that the
     session is unknown: this node has held it, ids are not used again, so it has ended.
     """
-    if node.is_leader and node.machine_is_readable:
-        status = machine.refusal(command.session_id, command.sequence, command.acknowledged)
-        if status is not SESSION_OK:
-            done(Outcome(0, encode_answer(status)))
-            return
-    node.commands.propose(command, done)
+    status = machine.refusal(command.session_id, command.sequence, command.acknowledged)
+    if status is not SESSION_OK and node.is_leader and node.machine_is_readable:
+        done(Outcome(0, encode_answer(status)))
+    else:
+        node.commands.propose(command, done)

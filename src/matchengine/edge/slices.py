@@ -6,13 +6,13 @@ answer are joined only where one response has to hold all of it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Final, TypeAlias
 
 from matchengine.answers import MAX_MESSAGE_BYTES, pieces, size_of
 from matchengine.edge.contracts import Positioned
 from matchengine.edge.request_errors import InvalidArgumentError, TooLargeError
-from matchengine.sessions import SessionAnswer, SessionStatus
+from matchengine.sessions import SESSION_OK, SessionAnswer
 
 #: A slice of bytes.
 SLICE_BYTES: Final = 256 * 1024
@@ -21,36 +21,37 @@ MAX_UNARY_BYTES: Final = 4 * 1024 * 1024
 #: The largest message that nodes send.
 MAX_WHOLE_BYTES: Final = MAX_MESSAGE_BYTES
 
-
-class Slice(NamedTuple):
-    """``data`` starts at ``position``; ``more`` when others follow.  Positions count units of the same size."""
-
-    data: bytes
-    position: int
-    more: bool
+#: Data, the position at which it starts, and whether more slices follow.  Positions count units of the same size.
+Slice: TypeAlias = tuple[bytes, int, bool]
 
 
 def slices(
     request: Positioned, answer: SessionAnswer, *, header: int = 0, unit: int = 1, size: int = SLICE_BYTES
-) -> Iterator[Slice]:
+) -> Iterable[Slice]:
     """The payload from the request's position on, without its ``header``, in slices of ``size`` units.
 
     Positions count units of ``unit`` bytes after the header.  There is at least one slice, which may be empty.
     Raises InvalidArgumentError for a position after the end.
     """
-    if answer.status is not SessionStatus.OK:
+    if answer.status is not SESSION_OK:
         # The session may have ended since the client got the slices before: it has to learn that, not the position.
-        yield Slice(b"", 0, more=False)
-        return
+        return ((b"", 0, False),)
     payload = answer.payload
     position, end = request.position, (size_of(payload) - header) // unit
     if position > end:
         raise InvalidArgumentError(f"position: {position} is after the end of the answer, at {end}")
+    start = header + position * unit
     if position == end:
-        yield Slice(b"", position, more=False)
-    for data in pieces(payload, size * unit, header + position * unit):
+        return ((b"", position, False),)
+    if isinstance(payload, bytes) and len(payload) - start <= size * unit:
+        return ((payload[start:], position, False),)
+    return _numbered(pieces(payload, size * unit, start), unit, position, end)
+
+
+def _numbered(parts: Iterable[bytes], unit: int, position: int, end: int) -> Iterator[Slice]:
+    for data in parts:
         after = position + len(data) // unit
-        yield Slice(data, position, after < end)
+        yield data, position, after < end
         position = after
 
 

@@ -137,7 +137,7 @@ class FairTurns:
     @property
     def has_busy_client(self) -> bool:
         """Whether a quiet client would go first now."""
-        return self._use.most(time.monotonic()) > _BUSY
+        return self._use.peak > _BUSY and self._use.most(time.monotonic()) > _BUSY
 
     @property
     def is_giving_way(self) -> bool:

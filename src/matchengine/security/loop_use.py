@@ -28,7 +28,8 @@ class LoopUse:
         #: For each client, its part and when it had that.
         self._parts: dict[Hashable, tuple[float, float]] = {}
         self._forgot_at = 0.0
-        self._most = (0.0, 0.0)
+        #: The part of the busiest client when it was counted last, and the time of that.  :meth:`most` is not above it.
+        self.peak = self._peak_at = 0.0
         #: For whom the loop works, with the part, the time and the loop's processor time when it began.
         self._current: Hashable = None
         self._part = self._began = self._worked_s = 0.0
@@ -51,12 +52,11 @@ class LoopUse:
             self._forgot_at = now
         self._parts[client] = (part, now)
         if part > self.most(now):
-            self._most = (part, now)
+            self.peak, self._peak_at = part, now
 
     def most(self, now: float) -> float:
         """The part of the busiest client."""
-        part, at = self._most
-        return part * math.exp((at - now) / _MEMORY_S)
+        return self.peak * math.exp((self._peak_at - now) / _MEMORY_S)
 
     def _part_of(self, client: Hashable, now: float) -> float:
         part, at = self._parts.get(client, (0.0, now))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from matchengine.edge.request_errors import InvalidArgumentError
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_BATCH_BYTES, VERSION
+from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
 from matchengine.service.checks import require_at_most
 
 _unpack_header = BATCH_HEADER.unpack_from
@@ -16,6 +16,8 @@ def check_size(field: str, size: int) -> None:
 
 def check_orders(batch: bytes) -> int:
     """The number of commands; InvalidArgumentError unless this is a well-formed batch of orders of our layout."""
+    if few := few_orders(batch):
+        return few
     check_size("packed", len(batch))
     if len(batch) < BATCH_HEADER.size:
         raise InvalidArgumentError(f"packed: {len(batch)} bytes are fewer than the {BATCH_HEADER.size} of the header")

@@ -19,9 +19,10 @@ def require_at_most(field: str, value: int, limit: int, unit: str, advice: str =
 
 def check_numbering(session_id: int, sequence: int, acknowledged: int) -> None:
     """The three numbers that every command of a session carries."""
+    if session_id > 0 and sequence > 0 and acknowledged < sequence:
+        return
     require_positive("session_id", session_id)
     require_positive("sequence", sequence)
-    if acknowledged >= sequence:
-        raise InvalidArgumentError(
-            f"acknowledged: {acknowledged} is not below the sequence {sequence}, which has no answer yet"
-        )
+    raise InvalidArgumentError(
+        f"acknowledged: {acknowledged} is not below the sequence {sequence}, which has no answer yet"
+    )
