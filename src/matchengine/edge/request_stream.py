@@ -10,7 +10,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, Generic, TypeVar
+
+import msgspec
 
 from matchengine.answers import size_of
 from matchengine.edge.contracts import CommandRequest, Commands, PendingOutcome, Signal, StreamTransport
@@ -31,7 +33,7 @@ async def answer(commands: Commands[Q, R], request: Q) -> R:
     return await commands.whole(request, await (await commands.propose(request)), MAX_UNARY_BYTES)
 
 
-class _Proposed(NamedTuple, Generic[Q]):
+class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
     """A request that has no answer yet."""
 
     request: Q

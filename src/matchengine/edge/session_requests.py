@@ -19,6 +19,7 @@ from matchengine.engine import Outcome
 from matchengine.security.caller import CALLER, client_name
 from matchengine.security.identity import owner_of
 from matchengine.sessions import (
+    SESSION_OK,
     SessionAnswer,
     SessionCommand,
     SessionMachine,
@@ -53,10 +54,10 @@ class SessionRequests:
         """Propose one command of a session; the outcome may be a refusal for which there is no entry."""
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
-        if status is not SessionStatus.OK:
+        if status is not SESSION_OK:
             return _Refused(status)
         status = self._machine.refusal(session_id, sequence, acknowledged)
-        if status is not SessionStatus.OK and self._may_refuse():
+        if status is not SESSION_OK and self._may_refuse():
             if status is SessionStatus.UNKNOWN_SESSION:
                 status = await self._standing(session_id)
             if status is not SessionStatus.OK:
@@ -102,7 +103,7 @@ class SessionRequests:
         """OK for a session of the caller; for any other the status with which it is refused."""
         caller = CALLER.get()
         if not caller or owner_of(self._machine.client_of(session_id) or "") == caller:
-            return SessionStatus.OK
+            return SESSION_OK
         await self._node.read_index()  # the entry that opened it may still be on its way to this node
         name = self._machine.client_of(session_id)
         if name is None:

@@ -42,7 +42,7 @@ from matchengine.service.sessions import sessions_of, wire_status
 from matchengine.service.stream_handler import answer_stream
 from matchengine.service.translation import REPORTS_AT_ONCE, Translator, require_reports
 from matchengine.service.typed_values import refusal
-from matchengine.sessions import SessionAnswer, SessionStatus, decode_answer
+from matchengine.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
@@ -114,7 +114,7 @@ class _Batches:
 
     async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
         reply = decode_answer(outcome.result)
-        if request.packed or reply.status is not SessionStatus.OK:
+        if request.packed or reply.status is not SESSION_OK:
             for data, position, more in slices(request, reply):
                 yield _response(request, reply, packed=data, position=position, more=more)
             return
@@ -130,7 +130,7 @@ class _Batches:
 
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
         reply = decode_answer(outcome.result)
-        if reply.status is not SessionStatus.OK:
+        if reply.status is not SESSION_OK:
             return _response(request, reply)
         require_fits(request.sequence, size_of(reply.payload), limit)
         if request.packed:
@@ -161,7 +161,7 @@ def _response(
         position=position,
         more=more,
     )
-    if reply.status is SessionStatus.OK:
+    if reply.status is SESSION_OK:
         response.exchange_time = ANSWER_HEADER.unpack(head(reply.payload, ANSWER_HEADER.size))[4]
     return response
 
@@ -236,7 +236,7 @@ class OrderEntryService(OrderEntryServicer):
     async def _define(self, request: _Definition, packed: bytes) -> pb.AddInstrumentResponse:
         reply = decode_answer((await (await self._requests.propose(request, packed))).result)
         response = pb.AddInstrumentResponse(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SessionStatus.OK:
+        if reply.status is SESSION_OK:
             response.instrument, response.reason = instrument_answer(request.sequence, whole(reply.payload))
         return response
 
@@ -275,7 +275,7 @@ class OrderEntryService(OrderEntryServicer):
         await self._prepare(request, "sessions of gateways", machine=4)
         reply = decode_answer((await (await self._requests.propose(request, pack_changes(request)))).result)
         response = pb.ChangeGatewaySessionsResponse(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SessionStatus.OK:
+        if reply.status is SESSION_OK:
             response.sessions.extend(answered_sessions(request, whole(reply.payload)))
         return response
 
@@ -288,7 +288,7 @@ class OrderEntryService(OrderEntryServicer):
     async def _set(self, request: _Setting, packed: bytes) -> tuple[machine_pb2.SessionStatus, str]:
         """Propose settings; returns the session's status and the reason of a refusal."""
         reply = decode_answer((await (await self._requests.propose(request, packed))).result)
-        if reply.status is not SessionStatus.OK:
+        if reply.status is not SESSION_OK:
             return wire_status(reply.status), ""
         require_reports(request.sequence, reply.payload)
         return wire_status(reply.status), refusal(head(reply.payload, ANSWER_HEADER.size + REPORT.size))
