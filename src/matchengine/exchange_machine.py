@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final
+from typing import Final, final
 
 from matchengine.errors import NewerVersionError
 from matchengine.exchange.base_engine import NEWEST_LEVEL
@@ -73,6 +73,7 @@ class ExchangeStateMachine:
         return self.engine.begin_state_hash()
 
 
+@final
 class RecordedExchange(ExchangeStateMachine):
     """An exchange that can be followed: ``history`` gets every batch of orders that it executes."""
 

@@ -79,10 +79,10 @@ class Interruptible(Protocol):
 
 @runtime_checkable
 class Prompt(Protocol):
-    """An interruptible machine that answers short commands of sessions without steps, which cost more than those."""
+    """An interruptible machine that can answer a short command of a session at once, which is cheaper than a step."""
 
     def begin_or_answer(self, entry: Entry) -> bytes | Execution:
-        """The answer to a command that needs little work; for any other what ``begin`` returns."""
+        """What ``begin`` returns, or the whole answer if it needs little work.  The effect is the same either way."""
         ...
 
 

@@ -13,6 +13,7 @@ from matchengine.exchange.layout import BATCH_HEADER, few_orders
 from matchengine.exchange.types import A_DAY, MAX_INT64, Reason
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.raft.types import Entry
+from matchengine.sessions import SessionMachine, command_envelope, open_envelope
 from matchengine.state_machine import finish
 
 
@@ -91,3 +92,21 @@ def test_only_well_formed_batches_are_few_orders():
     one = batch(order)
     changed = [one[:at] + bytes([one[at] ^ 2]) + one[at + 1 :] for at in range(BATCH_HEADER.size)]
     assert not any(map(few_orders, (b"", one[:-1], one + b"\0", one + order, *changed)))
+
+
+def test_a_wrapper_with_its_own_begin_sees_every_command():
+    class Watched:
+        def __init__(self):
+            self.exchange, self.seen = RecordedExchange(), []
+
+        def begin(self, entry):
+            self.seen.append(entry.data)
+            return self.exchange.begin(entry)
+
+        def __getattr__(self, name):
+            return getattr(self.exchange, name)
+
+    watched, order = Watched(), batch(new(1, BUY, 1, 100))
+    entries = [Entry(1, 1, data=open_envelope()), Entry(2, 1, data=command_envelope(1, 1, 0, order))]
+    SessionMachine(watched).apply(entries)
+    assert watched.seen == [order]

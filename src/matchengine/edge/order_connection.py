@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple, Protocol
 
 from matchengine.edge.order_frames import (
-    HEAD_BYTES,
     MAX_REQUEST_LENGTH,
+    ORDERS_FIELD_BYTES,
     ClientFrame,
     Close,
     ErrorFrame,
@@ -168,16 +168,16 @@ class OrderConnection:
         if orders is None:
             self._reader.feed(data)
         if not self._is_paused:
-            self._read(orders, len(data) - HEAD_BYTES)
+            self._read(orders)
 
-    def _read(self, lone: Orders | None = None, size: int = 0) -> None:
-        """Take the frames that have arrived, as far as the bounds allow; or only ``lone``, with fields of ``size``."""
+    def _read(self, lone: Orders | None = None) -> None:
+        """Take the frames that have arrived, as far as the bounds allow; ``lone`` is the only one, if it is given."""
         was_paused, self._is_paused = self._is_paused, False
         try:
             if lone is None:
                 self._is_resting = self._take_some()
             else:
-                self._propose(lone, size)
+                self._propose(lone)
         except MatchEngineError as error:
             self.fail(error)
         if self._is_closing:
@@ -225,15 +225,15 @@ class OrderConnection:
         request = decode_request(kind, body)
         if isinstance(request, Orders):
             self._require_session(kind, is_open=True)
-            self._propose(request, len(body))
+            self._propose(request)
             return
         self._require_session(kind, is_open=not isinstance(request, Open | Resume))
         self._is_changing, self.has_asked = not isinstance(request, KeepAlive), True
         self._node.ask(request, self.session_id, self.caller, self._add(request, len(body)).settle)
 
-    def _propose(self, orders: Orders, size: int) -> None:
+    def _propose(self, orders: Orders) -> None:
         self._node.check(self.session_id, orders)
-        self._node.propose(self.session_id, orders, self._add(orders, size).settle)
+        self._node.propose(self.session_id, orders, self._add(orders, ORDERS_FIELD_BYTES + len(orders.batch)).settle)
 
     def _require_session(self, kind: int, *, is_open: bool) -> None:
         if bool(self.session_id) is is_open:

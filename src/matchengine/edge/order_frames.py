@@ -35,8 +35,8 @@ MAX_REQUEST_LENGTH: Final = 1 + _ORDERS.size + MAX_COMMAND_BYTES
 #: The greatest length of a node's frame, which leaves room beside a slice of an answer.
 MAX_RESPONSE_LENGTH: Final = 1024 * 1024
 _REPORTS_BEYOND_ANSWER: Final = 1 + _REPORTS.size - ANSWER.size
-#: The bytes of a frame before its fields.
-HEAD_BYTES: Final = _HEAD.size
+#: The fields of ORDERS without the batch.
+ORDERS_FIELD_BYTES: Final = _ORDERS.size
 _MAX_LEADER_BYTES: Final = 255
 
 

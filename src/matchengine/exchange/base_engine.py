@@ -113,6 +113,7 @@ class BaseEngine(ABC):
             # To reject it would be an answer as well, and another one than that of replicas that know the version.
             raise NewerLayoutError(f"batch: layout version {batch[0]} is above {VERSION}, the newest known here")
         # Leaders' clocks differ, and a new leader's may be behind.  A stamp may also exceed what a snapshot can hold.
+        # Few orders do not pass here: ``MatchingEngine.begin_few`` has the same rule.
         self._time = max(self._time, min(time_ns, MAX_INT64))
         if BATCH_HEADER.size <= len(batch) <= MAX_BATCH_BYTES:
             version, kind, reserved, count = BATCH_HEADER.unpack_from(batch)

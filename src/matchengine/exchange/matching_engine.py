@@ -98,10 +98,11 @@ class MatchingEngine(BaseEngine):
         return BatchExecution(self._kernel, answer)
 
     def begin_few(self, batch: bytes, time_ns: int) -> tuple[bytes, tuple[bytes, ...]] | BatchExecution:
-        """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`; usually the answer and the book updates.
+        """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`.
 
-        Then there are no steps, no notices and no phases.  To ask for them would cost more than the orders.
+        If the batch needs little work, and has no notices and no phases, this returns its answer and its book updates.
         """
+        # The same rule of time as in ``_receive``.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         kernel = self._kernel

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import starmap, takewhile
+from typing import Final, cast
 
 import msgspec
 
@@ -63,7 +64,7 @@ class SessionMachine:
 
     def __init__(self, inner: StateMachine, limits: SessionLimits | None = None) -> None:
         """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour."""
-        self.inner = inner
+        self.inner: Final = inner
         self._begin_inner = _beginning_of(inner)
         self._limits = limits
         self._table = self._new_table(0)
@@ -313,8 +314,13 @@ class SessionMachine:
 def _beginning_of(machine: StateMachine) -> Callable[[Entry], bytes | Execution]:
     """What begins a command in the cheapest way that ``machine`` has."""
     if not isinstance(machine, Interruptible):
-        return lambda entry: answers_of(machine, (entry,))[0]
-    return machine.begin_or_answer if isinstance(machine, Prompt) else machine.begin
+        return partial(_answer_of, machine)
+    # By its class: a wrapper that has a ``begin`` of its own, and forwards other names, must see every command.
+    return cast("Prompt", machine).begin_or_answer if issubclass(type(machine), Prompt) else machine.begin
+
+
+def _answer_of(machine: StateMachine, entry: Entry) -> bytes:
+    return answers_of(machine, (entry,))[0]
 
 
 def _name_of(raw_name: bytes) -> str | None:

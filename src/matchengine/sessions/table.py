@@ -194,4 +194,4 @@ class SessionTable:
         return answer
 
     def _make_room(self, executing: Session) -> None:
-        """All answers together exceed their limit.  At this level, :meth:`is_full` refuses further commands."""
+        """Close no session: at this level, :meth:`is_full` refuses further commands instead."""

@@ -129,7 +129,7 @@ class Kernel:
     def execute(self, batch: bytes, at: i64, time: i64, work: i64) -> tuple[bytes, tuple[bytes, ...]] | None:
         """:meth:`begin` and one :meth:`step`; then the answer and the book updates, if there is nothing else to take.
 
-        Otherwise None, and the batch goes on with another step.
+        Otherwise None, and the caller goes on with steps.  The batch may be done already; a step then does nothing.
         """
         self.begin(batch, at, time)
         if not self.step(work):
