@@ -26,6 +26,7 @@ class Socket:
 
     client = ("127.0.0.1", 1)
     unsent_bytes = 0
+    is_pong_overdue = False
 
     def __init__(self, room):
         self.scope = {"extensions": {OUTLET: {"protocol": self}}}

@@ -18,7 +18,7 @@ from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
 from matchengine.security.authority import found_authority
 from matchengine.security.identity import AccessRole, Identity
-from matchengine.web import server
+from matchengine.web import server, socket_protocol
 from matchengine.web.shared_writes import SharedWrites
 from matchengine.web.socket_protocol import SocketProtocol
 
@@ -62,11 +62,12 @@ def test_frames_do_not_overtake_what_waits_in_the_transport():
     written, frames = [], [bytes(40_000)]
     near, far = socket.socketpair()
     with near, far, closing(SharedWrites()) as shared:
-        transport = SimpleNamespace(
-            is_closing=bool, get_write_buffer_size=lambda: 1, get_extra_info={"socket": near}.get, write=written.append
+        transport = SimpleNamespace(is_closing=bool, get_write_buffer_size=lambda: 1, write=written.append)
+        protocol = SimpleNamespace(
+            close_sent=False, transport=transport, _bytes_since_ping=0, _plain_socket=near.fileno()
         )
         for _ in range(2):
-            SocketProtocol.write(SimpleNamespace(close_sent=False, transport=transport), frames, shared)
+            SocketProtocol.write(protocol, frames, shared)
     assert written == frames * 2
 
 
@@ -79,7 +80,7 @@ def test_clients_that_read_late_get_large_rounds_in_order(tmp_path, monkeypatch,
         scheme, certificate, trust = "wss", server.certificate_in(str(folder)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
     make_server = server._server
-    monkeypatch.setattr(server, "_server", lambda settings, _none: make_server(settings, certificate))
+    monkeypatch.setattr(server, "_server", lambda gateway, _none: make_server(gateway, certificate))
     sent, sendfile = [], os.sendfile
     monkeypatch.setattr(os, "sendfile", lambda *what: sent.append(what) or sendfile(*what))
 
@@ -103,3 +104,32 @@ def test_clients_that_read_late_get_large_rounds_in_order(tmp_path, monkeypatch,
 
     runner(use())
     assert bool(sent) != has_tls
+
+
+def test_rounds_leave_out_a_client_that_hangs_until_it_reads_again(monkeypatch):
+    monkeypatch.setattr(socket_protocol, "_PING_AFTER_BYTES", 2500)
+    written, write = [], SocketProtocol.write
+
+    async def use():
+        gateway, (address,) = gateway_of("ACME"), free_addresses(1)
+        gateway.close = turns
+        monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
+        async with (
+            server.serving(gateway.settings, server.listen(address)),
+            connect(f"ws://{address}/ws/acme@trade") as client,
+            asyncio.timeout(15),  # sooner than the gateway's regular ping
+        ):
+            await client.send('{"method": "LIST_SUBSCRIPTIONS"}')
+            await client.recv()
+            monkeypatch.setattr(SocketProtocol, "write", lambda *what: written.append(len(what[1])) or write(*what))
+            client.transport.pause_reading()
+            # The buffers of the system have room for all of it.
+            for number in range(20):
+                gateway.trades["ACME"].publish_all("trade", [[number, "x" * 1000]])
+                gateway.backlog._flush()
+            assert written == [1] * 6, "a ping follows the third, and the next one is due after the sixth"
+            client.transport.resume_reading()
+            assert [json.loads(await client.recv())[0] for _ in range(20)] == list(range(20))
+            assert written[6:] == [14], "one round trip carries all that has waited"
+
+    run(use())

@@ -80,7 +80,7 @@ async def run_demo(
             await cluster.stop()
 
 
-def _page(cluster: LocalCluster, folder: Path) -> AbstractAsyncContextManager[None]:
+def _page(cluster: LocalCluster, folder: Path) -> AbstractAsyncContextManager[object]:
     """Serve the page during a block, and print its address; nothing without the extra ``web``."""
     try:
         from matchengine.web.gateway import Settings  # noqa: PLC0415 - its packages are optional

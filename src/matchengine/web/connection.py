@@ -108,10 +108,15 @@ class WebConnection(ABC):
         self.push(text_frame(msgspec.json.encode(answer)), is_urgent=True)
 
     def flush(self, shared: SharedWrites | None = None) -> None:
-        """Write all that waits, unless the client is behind; ``shared`` has the other writes of a round."""
+        """Write all that waits, unless the client is behind; ``shared`` has the other writes of a round.
+
+        Rounds also leave out a client that may hang.  It gets all that has waited when its pong comes, so a long round
+        trip does not limit its rate.
+        """
         if self._has_ended:
             return
-        if self._waiting and not self._outlet.unsent_bytes:
+        is_left_out = shared is not None and self._outlet.is_pong_overdue
+        if self._waiting and not (is_left_out or self._outlet.unsent_bytes):
             self._outlet.write(self._waiting, shared)
             self._waiting, self._waiting_bytes = [], 0
         self._backlog.note(self, self._waiting_bytes + self._outlet.unsent_bytes)

@@ -75,13 +75,13 @@ def certificate_in(folder: str) -> ssl.SSLContext:
     return context
 
 
-def _server(settings: Settings, certificate: ssl.SSLContext | None) -> _Server:
+def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
-    connection = partial(HttpConnection, settings.limits.max_client_connections)
+    connection = partial(HttpConnection, gateway.settings.limits.max_client_connections)
     return _Server(
         uvicorn.Config(
-            make_application(WebGateway(settings)),
+            make_application(gateway),
             loop="none",
             http=cast(
                 "type[asyncio.Protocol]", HttpsConnections(certificate, connection) if certificate else connection
@@ -102,12 +102,13 @@ def _server(settings: Settings, certificate: ssl.SSLContext | None) -> _Server:
 
 
 @contextlib.asynccontextmanager
-async def serving(settings: Settings, listening: socket.socket) -> AsyncIterator[None]:
+async def serving(settings: Settings, listening: socket.socket) -> AsyncIterator[WebGateway]:
     """Answer there while the block runs; signals are left to the caller."""
-    server = _server(settings, None)
+    gateway = WebGateway(settings)
+    server = _server(gateway, None)
     running = asyncio.create_task(server.serve(sockets=[listening]))
     try:
-        yield
+        yield gateway
     finally:
         server.should_exit = True
         await running
@@ -115,7 +116,7 @@ async def serving(settings: Settings, listening: socket.socket) -> AsyncIterator
 
 async def serve(settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None) -> None:
     """Answer there until SIGTERM or Ctrl-C, with TLS if there is a certificate."""
-    server = _server(settings, certificate)
+    server = _server(WebGateway(settings), certificate)
 
     def stop() -> None:
         server.should_exit = True

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any, Final
 
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
+from websockets.frames import Frame, Opcode
 
 from matchengine.web.shared_writes import SharedWrites
 
 #: The extension of ASGI under which an application finds the protocol of its WebSocket.
 OUTLET: Final = "matchengine.outlet"
+#: A ping follows so many bytes.  Only its answer shows that a client reads: its system may take tens of megabytes.
+_PING_AFTER_BYTES: Final = 512 * 1024
+#: The same for all clients, so that it can be a part of the writes that they share.
+_PING: Final = Frame(Opcode.PING, b"read").serialize(mask=False)
 
 
 class SocketProtocol(WebSocketsSansIOProtocol):
@@ -18,6 +24,8 @@ class SocketProtocol(WebSocketsSansIOProtocol):
 
     #: Called when a client that was behind can take more, and when the protocol itself has written to it.
     on_unsent_changed: Callable[[], None] | None = None
+    _bytes_since_ping = 0
+    _lacks_pong = False
 
     async def run_asgi(self) -> None:
         """Run the application."""
@@ -32,12 +40,34 @@ class SocketProtocol(WebSocketsSansIOProtocol):
         transport = self.transport
         if self.close_sent or transport.is_closing():
             return
-        # The socket itself can be used only if nothing waits before the frames, and they need no encryption.
-        if shared is None or transport.get_write_buffer_size() or transport.get_extra_info("sslcontext"):
+        self._bytes_since_ping += sum(map(len, frames))
+        if self._bytes_since_ping >= _PING_AFTER_BYTES and not self.is_pong_overdue:
+            frames, self._bytes_since_ping, self._lacks_pong = [*frames, _PING], 0, True
+        # The socket itself can be used only if nothing waits before the frames.
+        if shared is None or self._plain_socket is None or transport.get_write_buffer_size():
             # Not writelines: in some versions of Python 3.12 it never tells that a client is behind.
             transport.write(b"".join(frames))
         else:
-            transport.write(shared.send(frames, transport.get_extra_info("socket").fileno()))
+            transport.write(shared.send(frames, self._plain_socket))
+
+    @cached_property
+    def _plain_socket(self) -> int | None:
+        """The number of the socket; None if what is sent needs encryption."""
+        return None if self.scheme == "wss" else self.transport.get_extra_info("socket").fileno()
+
+    @property
+    def is_pong_overdue(self) -> bool:
+        """Whether the next ping is due, and the client has not answered the last one."""
+        # Those of the server count as well: a client may answer only the later one of two.
+        is_open = self._lacks_pong or self.pending_ping_payload is not None
+        return is_open and self._bytes_since_ping >= _PING_AFTER_BYTES
+
+    def handle_pong(self, event: Frame) -> None:
+        """Take the answer to a ping."""
+        was_overdue, self._lacks_pong = self.is_pong_overdue, False
+        super().handle_pong(event)
+        if was_overdue and not self.is_pong_overdue and self.on_unsent_changed is not None:
+            self.on_unsent_changed()
 
     @property
     def unsent_bytes(self) -> int:
