@@ -126,7 +126,7 @@ def test_the_feed_that_was_not_used_for_longest_makes_room():
 
 
 def test_a_feed_that_is_not_kept_ends_without_subscribers(monkeypatch):
-    monkeypatch.setattr(feeds, "_IDLE_S", 0)
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
 
     async def use():
         kept, books = SharedFeeds(Counted, most=3), SharedFeeds(Counted, most=3, are_kept=False)
@@ -138,6 +138,45 @@ def test_a_feed_that_is_not_kept_ends_without_subscribers(monkeypatch):
         used.unsubscribe("x", print)
         assert not (await asyncio.wait(used._tasks, timeout=10))[1]
         await asyncio.gather(kept.close(), books.close())
+
+    asyncio.run(use())
+
+
+def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+
+    async def use():
+        books = SharedFeeds(Counted, most=3, are_kept=False)
+        awaited, unused = books.get("a"), books.get("b")
+        awaited.now = 5
+        waiting = asyncio.create_task(awaited.catch_up())
+        books._end_if_unused("b", unused)
+        await asyncio.wait(unused._tasks, timeout=10)
+        assert books.get("a") is awaited
+        awaited.advance(5)
+        await waiting
+        await books.close()
+
+    asyncio.run(use())
+
+
+def test_callers_share_a_read_only_if_it_begins_after_their_calls():
+    class Slow(Counted):
+        async def newest(self):
+            self.attempts += 1
+            await self.go.wait()
+            return 0
+
+    async def use():
+        feed, callers = Slow("a"), []
+        for reads in (1, 2):
+            callers += [asyncio.create_task(feed.catch_up()) for _ in range(50)]
+            for _ in range(5):
+                await asyncio.sleep(0)
+            assert feed.attempts == reads
+        callers.pop().cancel()
+        feed.go.set()
+        await asyncio.wait_for(asyncio.gather(*callers), 10)
 
     asyncio.run(use())
 

@@ -22,8 +22,10 @@ _PATIENCE_S: Final = 10.0
 _STALLED_S: Final = 1.0
 #: Between two attempts to follow a cluster that does not answer.
 _PAUSE_S: Final = 1.0
-#: A feed that was not used for this time is given up if it is not kept, or if its room is needed.
+#: A feed that was not used for this time is given up if its room is needed.
 _IDLE_S: Final = 60.0
+#: The same for a feed that is not kept, in any case.  Clients that come and go have it begun at most so often.
+_LINGER_S: Final = 2.0
 
 #: Takes events at once; it must not block.
 Subscriber: TypeAlias = Callable[[StreamEvents], None]
@@ -48,6 +50,11 @@ class SharedFeed(ABC):
         #: Ends the present attempt to follow when it expires.
         self._attempt: asyncio.Timeout | None = None
         self._stalled_s = _STALLED_S
+        #: Callers of :meth:`catch_up` that wait.
+        self._callers = 0
+        #: The reads for them, and the one among these that has not begun.
+        self._reads: set[asyncio.Task[int]] = set()
+        self._next_read: asyncio.Task[int] | None = None
 
     def start(self) -> None:
         """Begin to follow."""
@@ -59,9 +66,11 @@ class SharedFeed(ABC):
 
     async def stop(self) -> None:
         """Follow no longer."""
-        for task in self._tasks:
+        tasks = [*self._tasks, *self._reads]
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        self._next_read = None
+        await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _keep_up(self, job: Callable[[], Awaitable[None]]) -> None:
         told: tuple[str, int] | None = None
@@ -107,7 +116,30 @@ class SharedFeed(ABC):
 
     async def catch_up(self) -> None:
         """Wait until the feed has everything that the exchange has done before this call."""
-        newest = await self.newest()
+        self._callers += 1
+        try:
+            await self._reach(await asyncio.shield(self._shared_read()))
+        finally:
+            self._callers -= 1
+
+    def _shared_read(self) -> asyncio.Task[int]:
+        """A read of :meth:`newest` that has not begun.  Hundreds of clients may subscribe at the same time."""
+        if self._next_read is None:
+            self._next_read = asyncio.create_task(self._read())
+            self._next_read.add_done_callback(self._forget_read)
+            self._reads.add(self._next_read)
+        return self._next_read
+
+    async def _read(self) -> int:
+        self._next_read = None
+        return await self.newest()
+
+    def _forget_read(self, read: asyncio.Task[int]) -> None:
+        self._reads.remove(read)
+        if not read.cancelled():
+            read.exception()  # it would be logged if all its callers have given up
+
+    async def _reach(self, newest: int) -> None:
         try:
             async with asyncio.timeout(_PATIENCE_S):
                 while self.sequence < newest:
@@ -144,6 +176,11 @@ class SharedFeed(ABC):
     def streams(self) -> list[str]:
         """Those that have subscribers."""
         return list(self._subscribers)
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether it has subscribers, or a caller waits for it."""
+        return bool(self._subscribers or self._callers)
 
     def publish(self, stream: str, event: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Tell all subscribers of a stream ``event(...)``, which is made and encoded once, or not at all."""
@@ -194,7 +231,7 @@ class SharedFeeds(Generic[K, F]):
             feed = self._feeds[key] = self._make(key)
             feed.start()
             if not self._are_kept:
-                asyncio.get_running_loop().call_later(_IDLE_S, self._end_if_unused, key, feed)
+                asyncio.get_running_loop().call_later(_LINGER_S, self._end_if_unused, key, feed)
         feed.used_s = now_s
         return feed
 
@@ -202,8 +239,8 @@ class SharedFeeds(Generic[K, F]):
         if self._feeds.get(key) is not feed:
             return
         loop = asyncio.get_running_loop()
-        if feed.streams or key in self._lent or loop.time() - feed.used_s < _IDLE_S:
-            loop.call_later(_IDLE_S, self._end_if_unused, key, feed)
+        if feed.is_in_use or key in self._lent or loop.time() - feed.used_s < _LINGER_S:
+            loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
         else:
             self._end(key)
 
@@ -227,7 +264,7 @@ class SharedFeeds(Generic[K, F]):
                 await feed.stop()
 
     def _make_room(self, now_s: float) -> None:
-        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not (feed.streams or key in self._lent)]
+        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not (feed.is_in_use or key in self._lent)]
         used_s, key = min(idle, default=(now_s, None), key=lambda found: found[0])
         if key is None or now_s - used_s < _IDLE_S:
             raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
