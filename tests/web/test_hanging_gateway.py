@@ -1,8 +1,9 @@
-"""What a node still sends to a gateway that reads no more, and what a gateway still asks when its pages have left."""
+"""What a node still sends to a gateway that reads no more, and how often a gateway asks the nodes for its pages."""
 
 import asyncio
 import itertools
 from contextlib import aclosing
+from types import SimpleNamespace
 
 import grpc
 
@@ -75,3 +76,21 @@ def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(m
     monkeypatch.setattr(cluster_watch, "look", look)
     monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0)
     asyncio.run(use())
+
+
+def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
+    indexes, patiences_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
+
+    async def look(_admin, _addresses, patience_s, **_options):
+        patiences_s.append(patience_s)
+        return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
+
+    async def use():
+        watch = cluster_watch.ClusterWatch(["a:1"], "")
+        watch._totals_of = lambda _leader: asyncio.sleep(0)
+        for _ in range(6):
+            await watch._ask(with_hashes=True)
+
+    monkeypatch.setattr(cluster_watch, "look", look)
+    asyncio.run(use())
+    assert patiences_s == [1, 1, 1, 0, 0, 1]

@@ -26,6 +26,8 @@ _PAUSE_S: Final = 1.0
 #: A hash of a large state holds its node up for a moment, so there are few of them.
 _HASHES_S: Final = 15.0
 _PATIENCE_S: Final = 1.0
+#: With more entries between two looks, nodes are seldom at one index.  Asking again for their hashes would not help.
+_BUSY_ENTRIES: Final = 200
 _MOST_LEADERS: Final = 100
 
 
@@ -41,6 +43,7 @@ class ClusterWatch:
         self._hashed_s = float("-inf")
         self._found = ClusterStatus()
         self._hashed = ClusterStatus()
+        self._is_busy = False
         self._leaders: deque[dict[str, Any]] = deque(maxlen=_MOST_LEADERS)
         self._totals: dict[str, Any] | None = None
 
@@ -70,11 +73,14 @@ class ClusterWatch:
             await asyncio.sleep(_PAUSE_S)
 
     async def _ask(self, *, with_hashes: bool) -> None:
-        patience_s = _PATIENCE_S if with_hashes else 0.0
+        patience_s = _PATIENCE_S if with_hashes and not self._is_busy else 0.0
+        before = self._found.leader
         self._found = await look(self._admin, self._addresses, patience_s, with_hashes=with_hashes)
         if with_hashes:
             self._hashed, self._hashed_s = self._found, time.monotonic()
         leader = self._found.leader
+        if leader is not None and before is not None:
+            self._is_busy = leader.applied_index - before.applied_index > _BUSY_ENTRIES
         if leader is not None and (not self._leaders or self._leaders[-1]["term"] < leader.term):
             self._leaders.append({"since": time.time_ns() // 1_000_000, "term": leader.term, "id": leader.id})
         self._totals = None if leader is None else await self._totals_of(leader)
