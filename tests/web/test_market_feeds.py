@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from contextlib import aclosing
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +11,7 @@ from matchengine.client.live_books import LiveBook
 from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web import market_feeds
-from matchengine.web.market_answers import average
+from matchengine.web.market_answers import average, pairs
 from matchengine.web.market_feeds import BookFeed, TradeFeed
 from matchengine.web.markets import Market
 
@@ -153,6 +154,23 @@ def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
         await turns()
         await feed.stop()
         assert [(event["b"], event["B"], event["a"]) for event in events] == [("99", "1", "101"), ("99", "7", "101")]
+
+    asyncio.run(use())
+
+
+def test_levels_that_a_whole_book_lacks_are_told_as_empty():
+    class Nodes:
+        """Send a busy book as a whole each time."""
+
+        async def stream(self, _open, _after):
+            yield pb.BookResponse(whole=True, sequence=1, bids=[level(99), level(98)], asks=[level(101)])
+            yield pb.BookResponse(whole=True, sequence=2, bids=[level(98, "7")], asks=[level(102)])
+
+    async def use():
+        async with aclosing(aiter(LiveBook(Nodes(), "ACME"))) as books:
+            await anext(books)
+            changes = (await anext(books)).changes
+        assert [*map(pairs, changes)] == [[("99", "0"), ("98", "7")], [("101", "0"), ("102", "1")]]
 
     asyncio.run(use())
 

@@ -102,6 +102,7 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
 
     def __init__(self, nodes: FeedNodes, symbol: str) -> None:
         super().__init__(nodes, symbol)
+        #: The last level that was known at each price.  It may be gone.
         self._changed_bids: dict[int, pb.Level] = {}
         self._changed_asks: dict[int, pb.Level] = {}
 
@@ -115,7 +116,7 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
     @property
     def changes(self) -> tuple[list[pb.Level], list[pb.Level]]:
         """The bids and asks that the last change has touched; those without orders are gone."""
-        return list(self._changed_bids.values()), list(self._changed_asks.values())
+        return _as_now(self._changed_bids, self._bids), _as_now(self._changed_asks, self._asks)
 
     @property
     def bids(self) -> list[pb.Level]:
@@ -141,11 +142,9 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
         return stub.Book(pb.BookRequest(symbol=self.symbol, after=after))
 
     def _forget(self) -> None:
-        """Note all levels as gone; those that come again replace the note."""
-        for levels, changed in ((self._bids, self._changed_bids), (self._asks, self._changed_asks)):
-            changed |= {
-                ticks: pb.Level(price=level.price, quantity="0", price_ticks=ticks) for ticks, level in levels.items()
-            }
+        """Note all levels as changed."""
+        self._changed_bids |= self._bids
+        self._changed_asks |= self._asks
         super()._forget()
 
     def _apply(self, response: pb.BookResponse) -> None:
@@ -153,11 +152,20 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
         asks = (self._asks, self._changed_asks, response.asks)
         for levels, changed, news in (bids, asks):
             for level in news:
-                changed[level.price_ticks] = level
+                ticks = level.price_ticks
+                changed[ticks] = level
                 if level.orders:
-                    levels[level.price_ticks] = level
+                    levels[ticks] = level
                 else:
-                    levels.pop(level.price_ticks, None)
+                    levels.pop(ticks, None)
+
+
+def _as_now(changed: dict[int, pb.Level], levels: dict[int, pb.Level]) -> list[pb.Level]:
+    """The changed levels; empty ones for those that a whole book did not have any more."""
+    return [
+        level if ticks in levels or not level.orders else pb.Level(price=level.price, quantity="0", price_ticks=ticks)
+        for ticks, level in changed.items()
+    ]
 
 
 class LiveQueues(_Live[pb.BookByOrderResponse, OrderQueue]):
