@@ -188,7 +188,7 @@ async def test_messages_are_smaller_for_many_followers(market, monkeypatch):
 async def test_a_follower_rests_after_much_news_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
     slept = []
     monkeypatch.setattr(rests, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
-    await rests.rest(SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, rests.RECORDS_S)
+    await rests.rest(SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, rests.REPORTS_S)
     assert slept == pytest.approx(rests_s)
 
 

@@ -23,7 +23,7 @@ from matchengine.service.many_reports import ManyReportsStream
 from matchengine.service.market_data import find_instrument
 from matchengine.service.node_exchange import engine_of, recorded_exchange_of
 from matchengine.service.order_changes import OrderChanges
-from matchengine.service.rests import LEVELS_S, ORDERS_S, RECORDS_S, rest
+from matchengine.service.rests import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, rest
 from matchengine.service.strict import unparsable
 from matchengine.service.trade_stream import TradeStream
 from matchengine.v1 import exchange_pb2 as pb
@@ -102,7 +102,7 @@ class FeedsService(FeedsServicer):
                 if not await self._followers.news(feed, sequence):
                     await send(pb.TradesResponse(sequence=sequence))
                 previous, sequence = sequence, await stream.send_news(feed, sequence)
-                await rest(feed, previous, sequence, RECORDS_S)
+                await rest(feed, previous, sequence, TRADES_S)
 
     @streaming
     async def Reports(self, request: pb.ReportsRequest, send: Callable[[pb.ReportsResponse], Awaitable[None]]) -> None:
@@ -119,7 +119,7 @@ class FeedsService(FeedsServicer):
                 async for response in account.news(pb.ReportsResponse, is_packed=request.packed):
                     await send(response)
                     await account.share.wait()
-                await rest(account.feed, previous, account.sequence, RECORDS_S)
+                await rest(account.feed, previous, account.sequence, REPORTS_S)
 
     async def ManyReports(
         self, _requests: object, context: grpc.aio.ServicerContext[pb.ManyReportsRequest, pb.ManyReportsResponse]

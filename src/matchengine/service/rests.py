@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 _FEW: Final = 512
 #: The rest for each report that was told.  From 100,000 reports a second on, rests grow to the longest.
 _REPORT_S: Final = 0.00001
-#: The longest rest for trades and reports.  Those for books are longer: a busy one is sent as a whole after each.
-RECORDS_S: Final = 0.05
+#: The longest rests.  An account waits for its reports, and a busy book is sent as a whole after each rest.
+REPORTS_S: Final = 0.05
+TRADES_S: Final = 0.1
 LEVELS_S: Final = 0.1
 ORDERS_S: Final = 0.5
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from matchengine.feeds.trades import RecentTrades
 
 #: So many reads of a feed share a message.  The trades of a single one would cost less than their message.
-_READS: Final = 8
+_READS: Final = 24
 
 
 class TradeStream:
