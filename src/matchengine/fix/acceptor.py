@@ -84,7 +84,7 @@ class FixConnection:
     def _process(self, session: FixSession, messages: Iterable[Message], now: int) -> list[Message]:
         found: list[Message] = []
         for message in messages:
-            if self.reason:
+            if self._refusal or not session.is_connected:
                 break
             found += session.receive(message, now)
         return found

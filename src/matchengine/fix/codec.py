@@ -27,7 +27,9 @@ _BEGINNING: Final = b"8=FIX"
 _HEAD: Final = re.compile(rb"8=([^\x01]{1,16})\x019=([0-9]{1,6})\x01")
 #: No correct head is longer than this.
 _HEAD_BYTES: Final = 28
-_CHECKSUM: Final = re.compile(rb"10=([0-9]{3})\x01")
+_CHECKSUM: Final = re.compile(rb"10=[0-9]{3}\x01")
+#: The last field of a message, by its checksum.
+_ENDS: Final = [b"10=%03d\x01" % checksum for checksum in range(256)]
 _LATER_CHECKSUM: Final = re.compile(rb"\x0110=[0-9]{1,3}\x01")
 _CHECKSUM_BYTES: Final = 7
 _TAG: Final = re.compile(r"0|-?[1-9][0-9]{0,8}")
@@ -96,23 +98,23 @@ class Decoder:
         if head is None:
             is_incomplete = len(data) - start < _HEAD_BYTES and data.startswith(b"8="[: len(data) - start], start)
             return start if is_incomplete else self._next_head(data, start)
-        end = head.end() + int(head[2])
-        if end > head.end() + MAX_BODY_BYTES:
+        body, length = head.end(), int(head[2])
+        if length > MAX_BODY_BYTES:
             return self._next_head(data, start)
-        if len(data) < end + _CHECKSUM_BYTES:
+        end = body + length
+        behind = end + _CHECKSUM_BYTES
+        if len(data) < behind:
             return start
-        checksum = _CHECKSUM.match(data, end)
-        if checksum is None or data[end - 1] != 1:
+        is_right = data[end:behind] == _end_of(data[start:end])
+        if data[end - 1] != 1 or not (is_right or _CHECKSUM.match(data, end)):
             self.garbled += 1
             return self._behind_checksum(data, end - 1)
-        message = None
-        if _checksum(data[start:end]) == int(checksum[1]):
-            message = self.read(head[1].decode("latin-1"), data[head.end() : end - 1].decode("latin-1"))
+        message = self.read(head[1].decode("latin-1"), data[body : end - 1].decode("latin-1")) if is_right else None
         if message is None:
             self.garbled += 1
         else:
             found.append(message)
-        return checksum.end()
+        return behind
 
     def _next_head(self, data: bytes, start: int) -> int:
         """Where the next message may begin after ``start``."""
@@ -154,13 +156,13 @@ def pack(fields: Fields) -> str:
 
 def frame(kind: str, fields: str) -> bytes:
     """The message of a type with packed fields; what is not in Latin-1 becomes a question mark."""
-    length = len(fields) + len(kind) + len("35=|")
-    data = f"{_START}{length}\x0135={kind}\x01{fields}".encode("latin-1", "replace")
-    return b"%b10=%03d\x01" % (data, _checksum(data))
+    body = f"35={kind}\x01{fields}"
+    data = f"{_START}{len(body)}\x01{body}".encode("latin-1", "replace")
+    return data + _end_of(data)
 
 
-def _checksum(data: bytes) -> int:
-    """The sum of all bytes, modulo 256."""
+def _end_of(data: bytes) -> bytes:
+    """The field with the checksum, which is the sum of all bytes, modulo 256."""
     # The low half of Adler-32 is 1 and the sum, modulo 65,521, which 512 bytes of ASCII cannot reach.  That takes a
     # fifth of the time of sum(), which makes a number of each byte.
-    return (adler32(data) - 1 if len(data) <= 512 and data.isascii() else sum(data)) & 255
+    return _ENDS[(adler32(data) - 1 if len(data) <= 512 and data.isascii() else sum(data)) & 255]

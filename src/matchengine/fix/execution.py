@@ -73,7 +73,7 @@ class MessageExecutor:
         found: list[Message] = []
         canceled: set[str] = set()
         for message in waiting:
-            if message.is_known or message.type not in _COMMANDS or _is_repeated(message):
+            if message.is_known or message.type not in _COMMANDS or (97 in message.values and _is_repeated(message)):
                 break
             if message.type == "F":
                 if message.get(41) in canceled:

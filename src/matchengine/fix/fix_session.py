@@ -37,6 +37,7 @@ LOGOUT: Final = "5"
 LOGON: Final = "A"
 BUSINESS_REJECT: Final = "j"
 _SESSION_TYPES: Final = frozenset([HEARTBEAT, TEST_REQUEST, RESEND_REQUEST, REJECT, SEQUENCE_RESET, LOGOUT, LOGON])
+_ALWAYS_ANSWERED: Final = frozenset([LOGOUT, RESEND_REQUEST])
 #: All message types of FIX 4.4.
 _TYPES: Final = frozenset(
     [*"0123456789ABCDEFGHJKLMNPQRSTVWXYZabcdefghijklmnopqrstuvwxyz"]
@@ -293,7 +294,7 @@ class FixSession:
         self._heard = now
         self._tested = 0
         found = self._take(message, now)
-        while self.is_connected and self.next_in in self._early:
+        while self.next_in in self._early and self.is_connected:
             early = self._early.pop(self.next_in)
             if early is None:
                 self.next_in += 1
@@ -304,7 +305,7 @@ class FixSession:
         return found
 
     def _take(self, message: Message, now: int) -> list[Message]:
-        text = message.get(34)
+        text, kind = message.values.get(34, ""), message.type
         if message.begin != BEGIN:
             self.log_out("Incorrect BeginString", now)
             return []
@@ -312,18 +313,18 @@ class FixSession:
             self.log_out("MsgSeqNum(34) is missing or not a number", now)
             return []
         # After a Logout of this side, the others are not counted: they will be sent again.
-        if self._left and message.type not in (LOGOUT, RESEND_REQUEST):
+        if self._left and kind not in _ALWAYS_ANSWERED:
             return []
         number = int(text)
-        is_reset = _is_reset(message)
-        is_free = is_reset or message.type in (LOGOUT, RESEND_REQUEST)
+        is_reset = kind in _SESSION_TYPES and _is_reset(message)
+        is_free = is_reset or kind in _ALWAYS_ANSWERED
         if number > self.next_in and not is_free:
             self._wait_for_earlier(number, message, now)
             return []
         if number < self.next_in and not is_free and message.get(43) != "Y":
             self._end_too_low(number, now)
             return []
-        problem = self._problem(message, now)
+        problem = self._header_problem(message, now) if message.is_correct else self._problem(message, now)
         is_next = number == self.next_in and not is_reset
         if problem is not None:
             self.next_in += is_next
@@ -335,7 +336,11 @@ class FixSession:
         if not (is_next or is_free):
             return self._take_again(message, number, now)
         self.next_in += is_next
-        return self._process(message, number, now)
+        if kind in _SESSION_TYPES:
+            self._answer(message, number, now)
+            return []
+        message.numbering = self.numbering
+        return self._pass_on(message, now)
 
     def _take_again(self, message: Message, number: int, now: int) -> list[Message]:
         """Take a message that was processed before; the application gets it if the answer may be lost."""
@@ -350,11 +355,8 @@ class FixSession:
         message.is_known = True
         return [] if message.type in _SESSION_TYPES else self._pass_on(message, now)
 
-    def _process(self, message: Message, number: int, now: int) -> list[Message]:
-        """Act on a correct message."""
-        if message.type not in _SESSION_TYPES:
-            message.numbering = self.numbering
-            return self._pass_on(message, now)
+    def _answer(self, message: Message, number: int, now: int) -> None:
+        """Act on a correct message of the session layer."""
         answer: Callable[[Message, int, int], None] | None = {
             HEARTBEAT: self._note_read,
             TEST_REQUEST: self._answer_test,
@@ -365,11 +367,10 @@ class FixSession:
         }.get(message.type)
         if answer is not None:
             answer(message, number, now)
-        return []
 
     def _pass_on(self, message: Message, now: int) -> list[Message]:
         """The message for the application, if that can have such a message."""
-        if message.type in self.dictionary:
+        if message.is_correct:  # only a type that the dictionary has is checked
             return [message]
         # The other side may not know this type either: the two would answer each other for ever.
         if message.type != BUSINESS_REJECT:

@@ -53,13 +53,16 @@ def check_account(message: Message, account: int) -> None:
 
 def command_of(message: Message, account: int) -> pb.Command:
     """The command for a checked message of the types D, F, G or q."""
-    check_account(message, account)
+    if 1 in message.values:
+        check_account(message, account)
     # Messages are filled in place, because they would be copied into their command.
     command = pb.Command()
-    command.account, command.symbol = account, message.get(55)
+    command.account = account
     if message.type == "D":
         _fill_order(command.new_order, message)
-    elif message.type == "F":
+        return command
+    command.symbol = message.get(55)
+    if message.type == "F":
         command.cancel.orig_text_id = message.get(41)
     elif message.type == "G":
         _fill_replacement(command.replace, message)
@@ -152,7 +155,7 @@ def _mass_cancel(message: Message) -> pb.CancelAll:
 
 
 def _side(message: Message) -> pb.Side:
-    return pb.SIDE_BUY if message.get(54) == "1" else pb.SIDE_SELL
+    return pb.SIDE_BUY if message.values[54] == "1" else pb.SIDE_SELL
 
 
 def _quantity(message: Message) -> str:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from decimal import Decimal, localcontext
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, TypeAlias
+
+import msgspec
 
 from matchengine.fix.codec import Message
 from matchengine.fix.order_terms import SentTerms, told_terms
@@ -46,7 +48,7 @@ _AVERAGE_DECIMALS: Final = 10
 _MOST_ENDED: Final = 1_000
 
 
-class Traded(NamedTuple):
+class Traded(msgspec.Struct, frozen=True, gc=False):
     """The quantity that an order has traded, and the average price of that."""
 
     quantity: str
@@ -68,15 +70,22 @@ class OrderReports:
         self.sent = SentTerms()
 
     def packed(self, report: pb.Report, position: int) -> str:
-        """The packed fields of an ExecutionReport for the report at a position of the account's feed."""
-        # Written as one text, because the gateway makes more of these than of everything else together.
+        """The packed fields of an ExecutionReport for the report at a position of the account's feed.
+
+        There is none for the end of a mass cancellation, which is told by its answer.
+        """
+        # Written as one text, because the gateway makes more of these than of everything else together.  Each field of
+        # the report is read once, because that makes a new object each time.
         kind, order_id, leaves, traded = report.exec_type, report.order_id, report.leaves_qty, report.cum_qty
-        status, price = report.ord_status, report.price
+        if kind == MASS_CANCELED:
+            return ""
+        status, price, name = report.ord_status, report.price, report.text_id or str(report.cl_ord_id)
         id_ending, time = _times(report.exchange_time)
         is_over = not leaves.strip("0.")
-        has_traded = bool(traded.strip("0."))
+        has_traded = traded.strip("0.")
         if is_over:
-            self.sent.forget(report.text_id or str(report.cl_ord_id))
+            self.sent.forget(name)
+        names = self._names(report, name) if report.orig_cl_ord_id else name
         more = ""
         if not is_over or status == "2":
             quantity = leaves if not has_traded else traded if is_over else _sum(leaves, traded)
@@ -100,7 +109,7 @@ class OrderReports:
         if report.reason:
             more += f"58={report.reason}\x01"
         return (
-            f"37={order_id}\x0117={position}{id_ending}\x01150={kind}\x0139={status}\x01{self._names(report)}"
+            f"37={order_id}\x0117={position}{id_ending}\x01150={kind}\x0139={status}\x0111={names}\x01"
             f"1={report.account}\x0155={report.symbol}\x0154={report.side}\x01{more}"
             f"151={leaves}\x0114={traded}\x016={average}\x0160={time}\x01"
         )
@@ -123,20 +132,22 @@ class OrderReports:
             self._ended_before, self._ended = self._ended, {}
         self._ended[order_id] = traded
 
-    def _names(self, report: pb.Report) -> str:
-        """The client ids.  A cancellation has that of its request, if this session has sent it."""
-        name = report.text_id or report.cl_ord_id
-        # Without a target, it is due to something else: a mass cancellation, or the order itself.
-        if report.exec_type == _CANCELED and report.orig_cl_ord_id and report.cl_ord_id in self.cancels:
+    def _names(self, report: pb.Report, name: str) -> str:
+        """ClOrdID and the field of OrigClOrdID, if there is one, for a report about a request that has a target.
+
+        A cancellation has the id of its request, if this session has sent it.  One without a target is due to something
+        else: a mass cancellation, or the order itself.
+        """
+        if report.exec_type == _CANCELED and report.cl_ord_id in self.cancels:
             request = self.cancels[report.cl_ord_id][0]
             self.end_cancel(report.cl_ord_id, request)
-            return f"11={request}\x0141={name}\x01"
+            return f"{request}\x0141={name}"
         original = report.orig_cl_ord_id
-        if original and original != report.cl_ord_id:
+        if original != report.cl_ord_id:
             old_name = report.orig_text_id or str(original)
             self.sent.forget(old_name)
-            return f"11={name}\x0141={old_name}\x01"
-        return f"11={name}\x01"
+            return f"{name}\x0141={old_name}"
+        return name
 
     def end_cancel(self, order: int, request: str) -> None:
         """Forget a cancel request, if it is under way; ``order`` is the number of the order's client id."""

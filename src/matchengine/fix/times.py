@@ -36,6 +36,7 @@ def parse_time(text: str) -> int:
     return _parse_second(text[:17]) * _SECOND_NS + int(text[18:27].ljust(9, "0"))
 
 
+@lru_cache(maxsize=256)
 def check_time(text: str) -> None:
     """Raise ValueError for a timestamp that has the right form, but no such day or time of day."""
     _parse_second(text[:17])

@@ -242,9 +242,7 @@ class FixTrader:
         now = time.time_ns()
         for report in news:
             self._last_report += 1
-            # The end of a mass cancellation is told by its answer.
-            if report.exec_type != reports.MASS_CANCELED:
-                body = self._reports.packed(report, self._last_report)
+            if body := self._reports.packed(report, self._last_report):
                 if self._last_report <= self._told:
                     # PossResend: the client may have heard this from the gateway that had the session before.
                     body = f"97=Y\x01{body}"

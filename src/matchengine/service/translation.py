@@ -97,10 +97,12 @@ class Translator:
         """Add the next packed reports of an account's feed, which are from ``span``; ``positions`` go behind them."""
         engine = engine_of(self._node)
         add, index, time, names = response.reports.add, span.index, span.time, _names_in(engine)
+        first = len(response.reports)
         for fields in REPORT.iter_unpack(reports):
-            report = add(index=index, exchange_time=time)
-            fill_in_report(report, fields, names)
-            _fill_in_position(report, fields, engine, positions)
+            fill_in_report(add(index=index, exchange_time=time), fields, names)
+        for place, number, lots in positions.take_all(reports):
+            if (instrument := engine.instrument(number)) is not None:
+                response.reports[first + place].position = format_quantity(instrument, lots)
 
     def add_positions(self, response: pb.ReportsResponse, positions: AccountPositions) -> None:
         """Tell where a client of an account's feed stands, in a response without reports."""
