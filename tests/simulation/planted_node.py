@@ -26,6 +26,7 @@ from matchengine.client.command_queue import CommandQueue
 from matchengine.client.failover import SessionDriver
 from matchengine.edge import linearizable_read
 from matchengine.edge.session_expiry import SessionExpiry
+from matchengine.edge.shared_reads import SharedReads
 from matchengine.exchange.matching_engine import MatchingEngine, _load_settings
 from matchengine.feeds.feed import Feed
 from matchengine.feeds.feeds import Feeds
@@ -50,6 +51,10 @@ NODE = (
     # --- the node and its machine ---
     Planted("a node reads before it has applied the read index", "thesis 6.4", "linearizable reads",
             replaced(linearizable_read, "wait_readable", read_what_is_here), ELECTIONS, habits=steady),
+    Planted("a follower's read joins the question that is under way", "thesis 6.4", "linearizable reads",
+            edited(SharedReads._send, {"self._send(leader_address)":
+                                       "reads.extend(self._waiting); self._waiting = []"}),
+            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=like(steady, think_us=5000), seed=7),
     Planted("answered calls are kept", "", "bounded memory",
             edited(Replica._respond, {"self._calls.pop(respond.token)": "self._calls[respond.token]"}),
             ELECTIONS, habits=steady),

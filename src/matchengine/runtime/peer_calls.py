@@ -7,13 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Coroutine
+from typing import Any
 
 import grpc
 import msgspec
 
+from matchengine.edge.shared_reads import SharedReads
+from matchengine.engine import Failure, Settle
 from matchengine.errors import NotLeaderError
 from matchengine.grpc_endpoints import service_channel
 from matchengine.levels import Levels
+from matchengine.runtime.futures import settler
 from matchengine.security.folder import TlsFolder, current
 from matchengine.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.v1.cluster_pb2 import ReadIndexRequest, StatusRequest
@@ -23,7 +28,7 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 
 class LeaderReader:
-    """Asks the leader for read indexes, over one channel."""
+    """Asks the leader for read indexes, over one channel; reads that come together share a question."""
 
     def __init__(self, timeout_s: float, tls: TlsFolder | None = None) -> None:
         self._timeout_s = timeout_s
@@ -31,15 +36,26 @@ class LeaderReader:
         self._credentials = current(tls)
         self._address = ""
         self._channel: grpc.aio.Channel | None = None
-        self._closing: set[asyncio.Task[None]] = set()
+        self._is_closed = False
+        self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)))
+        #: Questions under way, and channels that are closing.
+        self._tasks: set[asyncio.Task[None]] = set()
 
     async def read_index(self, address: str) -> int:
         """The leader's read index; NotLeaderError if it does not answer or no longer leads."""
+        index: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._reads.add(address, settler(index))
+        return await index
+
+    async def _answer(self, address: str, done: Settle[int]) -> None:
+        result: int | Failure = Failure(NotLeaderError())
         try:
-            return await self._ask(self._channel_to(address))
-        except BROKEN as error:
+            if not self._is_closed:
+                result = await self._ask(self._channel_to(address))
+        except (*BROKEN, NotLeaderError):
             raise_if_cancelled()
-            raise NotLeaderError from error
+        finally:
+            done(result)  # in any case, or all later reads would wait for it
 
     async def _ask(self, channel: grpc.aio.Channel) -> int:
         try:
@@ -65,9 +81,10 @@ class LeaderReader:
 
     async def close(self) -> None:
         """Close the channel; calls on it end with NotLeaderError."""
+        self._is_closed = True
         self._retire()
-        if self._closing:
-            await asyncio.wait(self._closing)
+        while self._tasks:
+            await asyncio.wait(self._tasks)
 
     def _channel_to(self, address: str) -> grpc.aio.Channel:
         credentials = current(self._tls)
@@ -84,10 +101,13 @@ class LeaderReader:
         Its calls have ``grace_s`` to end.
         """
         if self._channel is not None:
-            task = asyncio.create_task(self._channel.close(grace_s))
-            self._closing.add(task)
-            task.add_done_callback(self._closing.discard)
+            self._start(self._channel.close(grace_s))
             self._channel = None
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
 
 class Announcement(msgspec.Struct, frozen=True):

@@ -34,6 +34,7 @@ from matchengine.raft.proposals import ChangeMembership
 from matchengine.raft.ready import SoftState
 from matchengine.raft.types import Configuration, Index, Role, ServerId, Term
 from matchengine.runtime.feature_levels import FeatureLevels
+from matchengine.runtime.futures import settler
 from matchengine.runtime.grouped_proposals import GroupedProposals
 from matchengine.runtime.grpc_log import quiet_grpc
 from matchengine.runtime.loop_scheduler import LoopScheduler
@@ -328,7 +329,7 @@ class RaftNode:
             )
         self._require_start()
         future: asyncio.Future[Outcome] = self._loop.create_future()
-        self._proposals.propose(data, _settler(future), extensions)
+        self._proposals.propose(data, settler(future), extensions)
         return future
 
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
@@ -339,7 +340,7 @@ class RaftNode:
         """
         self._send_waiting()
         future: asyncio.Future[Outcome] = self._loop.create_future()
-        self._propose(envelope, _settler(future))
+        self._propose(envelope, settler(future))
         return future
 
     def _send_waiting(self) -> None:
@@ -362,7 +363,7 @@ class RaftNode:
         entry that :meth:`propose_envelope` or :meth:`barrier` appends later overtakes them.
         """
         future: asyncio.Future[Outcome] = self._loop.create_future()
-        self.commands.propose(command, _settler(future))
+        self.commands.propose(command, settler(future))
         return future
 
     async def barrier(self) -> Index:
@@ -459,7 +460,7 @@ class RaftNode:
     def _asked(self, ask: Callable[[Settle[T]], None]) -> asyncio.Future[T]:
         self._require_start()
         future: asyncio.Future[T] = self._loop.create_future()
-        ask(_settler(future))
+        ask(settler(future))
         return future
 
     @property
@@ -554,17 +555,3 @@ def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
         change = f"`matchengine member add {config.id} {config.address}` tells the others"
         return f"announces {config.address}, but the others reach it at {server.address}: {change}"
     return ""
-
-
-def _settler(future: asyncio.Future[T]) -> Settle[T]:
-    """A callback that completes ``future``, unless it was cancelled."""
-
-    def settle(result: T | Failure) -> None:
-        if future.done():
-            return
-        if isinstance(result, Failure):
-            future.set_exception(result.error)
-        else:
-            future.set_result(result)
-
-    return settle

@@ -17,8 +17,9 @@ from matchengine.edge.contracts import PendingOutcome
 from matchengine.edge.request_stream import RequestStream, answer
 from matchengine.edge.session_expiry import SessionExpiry
 from matchengine.edge.session_requests import SessionRequests
+from matchengine.edge.shared_reads import SharedReads
 from matchengine.edge.slices import slices
-from matchengine.engine import Done, Failure, Outcome
+from matchengine.engine import Done, Failure, Outcome, Settle
 from matchengine.errors import MatchEngineError
 from matchengine.raft.types import Index
 from matchengine.security.request_memory import RequestMemory
@@ -150,6 +151,7 @@ class _EdgeNode:
         self._process = process
         self._network = network
         self.commands = _WatchedGatherer(process)
+        self._reads = SharedReads(self._ask_leader)
 
     @property
     def is_leader(self) -> bool:
@@ -195,16 +197,20 @@ class _EdgeNode:
         return (await confirmed).index
 
     async def ask_read_index(self, leader_address: str) -> Index:
-        process, index = self._process, SimulatedResult[Index]()
+        index = SimulatedResult[Index]()
+        self._reads.add(leader_address, index.settle)
+        return await index
+
+    def _ask_leader(self, leader_address: str, done: Settle[Index]) -> None:
+        process = self._process
         patience = process.context.timing.election_timeout_ms * MS
         self._network.call(
             process.id,
             leader_address,
             patience,
             lambda services, reply: services.read_index(reply),
-            lambda result, error: process.enter(index.settle, result if error is None else Failure(error)),
+            lambda result, error: process.enter(done, result if error is None else Failure(error)),
         )
-        return await index
 
     async def reach(self, index: Index) -> None:
         reached: SimulatedResult[Outcome] = SimulatedResult()
