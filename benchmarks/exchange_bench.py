@@ -6,16 +6,17 @@ Times are CPU times of this process, so other load has little effect.
 from __future__ import annotations
 
 import gc
+import multiprocessing
 import os
 import random
 import time
-import tracemalloc
 from pathlib import Path
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, OrderFlag, OrdType, Side, TimeInForce
 from matchengine.replay.flash import load_flash
+from matchengine.runtime.memory_watch import resident_bytes
 
 ROOT = Path(__file__).resolve().parents[1]
 DATA = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
@@ -23,6 +24,14 @@ BATCH = 1000
 #: How often a flow is measured, and how many batches are measured together.
 RUNS = 5
 PART = 20
+#: The price of the order with a number, for measuring memory.
+PRICES = {
+    "at 1,000 prices": lambda number: 10_000 + number % 1000,
+    "two at each price": lambda number: 10_000 + number // 2,
+    "one at each price, rising": lambda number: 10_000 + number,
+    "one at each price, falling": lambda number: 2**40 - number,
+    "one at each price, random": lambda _: random.randrange(1, 2**62),
+}
 GTC = OrdType.LIMIT | TimeInForce.GTC << 4
 IOC = OrdType.LIMIT | TimeInForce.IOC << 4
 
@@ -135,16 +144,28 @@ def command_costs(count=50_000):
         report(name, count, cpu_seconds(loaded(), batches(records)))
 
 
-def memory(count=200_000):
-    packed = batches([new(name, Side.SELL, 10_000 + name % 1000, 1 + name % 500) for name in range(1, count + 1)])
-    engine = engine_with_instrument()
-    gc.collect()
-    tracemalloc.start()
-    for batch in packed:
+def resting_bytes(prices, count):
+    """How much the resident memory grows for each of ``count`` orders."""
+    engine, price = engine_with_instrument(), PRICES[prices]
+    before = resident_bytes()
+    for first in range(1, count + 1, BATCH):
+        (batch,) = batches([new(name, Side.SELL, price(name), 10) for name in range(first, first + BATCH)])
         engine.execute(batch, 0)
-    used, _ = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
-    print(f"memory: {used / count:,.0f} bytes per open order ({count:,} orders at 1,000 prices)")
+    return (resident_bytes() - before) / count
+
+
+def memory(count=1_000_000):
+    print(f"resident memory for each of {count:,} open orders:")
+    # A fresh process for each case: it has no freed memory to use again.
+    with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
+        for prices in PRICES:
+            print(f"  {prices:<44} {pool.apply(resting_bytes, (prices, count)):>12.1f} bytes")
+
+
+def snapshot_costs(count=200_000):
+    engine = engine_with_instrument()
+    for batch in batches([new(name, Side.SELL, 10_000 + name % 1000, 1 + name % 500) for name in range(1, count + 1)]):
+        engine.execute(batch, 0)
     start = time.process_time()
     engine.state_hash()
     print(f"state hash: {(time.process_time() - start) / count * 1e9:,.0f} ns per open order")
@@ -160,6 +181,7 @@ def main():
     throughput()
     command_costs()
     memory()
+    snapshot_costs()
 
 
 if __name__ == "__main__":

@@ -6,20 +6,19 @@ import pytest
 from exchange_tools import BUY, SELL, cancel, listed, new, run
 from kernel_builds import BUILDS
 
-#: Positions in the record of an inner node: the bit that it tests, and the node above it.
-BIT, ABOVE = 2, 3
-#: Positions in the records of a level and of an order.
-LAST, COUNT = 0, 1
-BETTER, SIDE, PARENT, CARRY = 0, 1, 2, 3
+#: Positions in the records of an inner node, a level, a tally and an order.
+ABOVE = 2
+BETTER, SIDE, PARENT, TALLY = 0, 1, 2, 3
+LAST, COUNT, CARRY = 0, 2, 3
 LEVEL, BEFORE = 1, 0
 
 
 def _engine(build):
     """Orders 1 to 3, 5 to 9 and 11 are offered, 10 is wanted; slots 4 and 12, a level and an inner node are free.
 
-    Level 5 (price 99) has order 11; level 3 (100) has 3, 6 and 9; level 1 (101) has 1 and 7; level 2 (102) has 2, 5 and
-    8; level 4 is the bid at 50.  Inner node 1 is the root of the offers and has node 2 (levels 3 and 1) and level 2
-    below it.  Level 5 stands beside the tree.
+    Level 8 (price 99) has order 11; level 3 (100) has 3, 6 and 9; level 1 (101) has 1 and 7; level 2 (102) has 2, 5 and
+    8; level 7 is the bid at 50.  Slots 4 to 6 are the tallies of levels 1 to 3.  Inner node 1 is the root of the offers
+    and has node 2 (levels 3 and 1) and level 2 below it.  Level 8 stands beside the tree.
     """
     engine = listed(build())
     offers = [new(name, SELL, 5, 100 + name % 3) for name in range(1, 10)]
@@ -62,7 +61,7 @@ def _lose_id(books):
 
 def _swap_children(books):
     tree = books.levels.tree
-    tree[8], tree[9] = tree[9], tree[8]
+    tree[6], tree[7] = tree[7], tree[6]
 
 
 def _flip_hash(bit):
@@ -82,11 +81,11 @@ DAMAGE = [
     ("a taker is under way", lambda books: setattr(books, "taker", 1)),
     ("a level's better link", _set("levels", "links", at=4 + BETTER, to=2)),
     ("a level's side", _set("levels", "links", at=12 + SIDE, to=2)),
-    ("a level's sign", _set("levels", "key", at=4, to=50)),
+    ("a level's sign", _set("levels", "key", at=7, to=50)),
     ("the order of levels", _set("levels", "key", at=3, to=104)),
     ("levels in list and tree", _set("levels", "worse", at=1, to=0)),
-    ("levels in list and tree", _set("levels", "links", at=20 + PARENT, to=0)),
-    ("a crossed book", _set("levels", "key", at=4, to=-100)),
+    ("levels in list and tree", _set("levels", "links", at=32 + PARENT, to=0)),
+    ("a crossed book", _set("levels", "key", at=7, to=-100)),
     ("slots of orders", lambda books: setattr(books.orders, "free", 0)),
     ("slots of levels", lambda books: setattr(books.levels, "free", 0)),
     ("slots of inner nodes", lambda books: setattr(books.levels, "free_node", 0)),
@@ -96,18 +95,22 @@ DAMAGE = [
     ("an order's fields", _set("orders", "leaves", at=6, to=0)),
     ("an order's fields", _set("orders", "cum", at=6, to=-1)),
     ("an order's fields", _set("orders", "cl_ord_id", at=6, to=0)),
-    ("a level's last order", _set("levels", "queues", at=6 + LAST, to=6)),
-    ("a level's number of orders", _set("levels", "queues", at=6 + COUNT, to=2)),
-    ("a level's total", _set("levels", "total", at=3, to=14)),
+    ("which levels have a tally", _set("levels", "links", at=12 + TALLY, to=0)),
+    ("which levels have a tally", _set("levels", "links", at=32 + TALLY, to=6)),
+    ("a tally's side", _set("levels", "links", at=24 + SIDE, to=3)),
+    ("a level's last order", _set("levels", "links", at=24 + LAST, to=6)),
+    ("a level's number of orders", _set("levels", "links", at=24 + COUNT, to=2)),
+    ("a level's total", _set("levels", "key", at=6, to=14)),
+    ("a level's total", _set("levels", "links", at=24 + CARRY, to=1)),
     ("what is hidden at a price", lambda books: books.hidden.change(3, 0, 1)),
-    ("an inner node with one child", _set("levels", "tree", at=4 + 1, to=0)),
+    ("an inner node with one child", _set("levels", "tree", at=3 + 1, to=0)),
     ("a level's parent", _set("levels", "links", at=4 + PARENT, to=0)),
     ("a level's way", _swap_children),
-    ("a node's upward link", _set("levels", "tree", at=8 + ABOVE, to=0)),
-    ("the order of bits", _set("levels", "tree", at=8 + BIT, to=1)),
-    ("an order at a free level", _set("levels", "queues", at=12 + LAST, to=1)),
-    ("a free level's total", _set("levels", "links", at=24 + CARRY, to=1)),
-    ("a free level's side", _set("levels", "links", at=24 + SIDE, to=3)),
+    ("a node's upward link", _set("levels", "tree", at=6 + ABOVE, to=0)),
+    ("the order of bits", _set("levels", "bits", at=2, to=1)),
+    ("an order at a free level", _set("levels", "first", at=9, to=1)),
+    ("a free level's tally", _set("levels", "links", at=36 + TALLY, to=1)),
+    ("a free level's side", _set("levels", "links", at=36 + SIDE, to=3)),
     ("an order's bucket", _flip_hash(1)),
     ("an order's hash", _flip_hash(1 << 29)),
     ("a name", _namesakes),

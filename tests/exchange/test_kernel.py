@@ -25,6 +25,8 @@ from exchange_tools import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from kernel_builds import BUILDS, KERNEL, PLAIN, limited_work
+from librt.vecs import vec
+from mypy_extensions import i32, i64, u8
 
 from matchengine.exchange import types
 from matchengine.exchange.layout import ANSWER_HEADER, COMMAND, KIND_RULES, MAX_ACCOUNTS, REPORT
@@ -163,6 +165,25 @@ def test_what_comes_and_goes_leaves_no_room_taken(build):
     assert orders <= 5
     assert levels <= 5
     assert nodes <= 3
+
+
+def _level_bytes(engine):
+    """The size of all arrays of the price levels."""
+    arrays = vars(engine._kernel._books.levels).values()
+    sizes = {vec[i64]: 8, vec[i32]: 4, vec[u8]: 1}
+    return sum(size * len(each) for each in arrays for kind, size in sizes.items() if isinstance(each, kind))
+
+
+def test_levels_take_45_bytes_an_order_at_most_however_orders_have_shared_them():
+    engine, count = listed(BUILDS["plain"]()), 240
+    empty = _level_bytes(engine)
+    names = random.Random(1).sample(range(count), count)
+    run(engine, *(new(1 + name, SELL, 5, 100 + name // 2) for name in names))
+    for sharing in (3, 1):
+        run(engine, *(replace(1 + name, 5, 100 + name // sharing) for name in names))
+        engine.check()
+    assert len(engine.depth(1, count)[1]) == count
+    assert 40 * count < _level_bytes(engine) - empty <= 45 * count
 
 
 @every_build

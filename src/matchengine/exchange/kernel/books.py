@@ -212,10 +212,10 @@ class Books:
         self.orders.leaves[n] = quantity
         if self.is_outside(n):
             # Others do not see such orders, so no update tells of them.
-            levels = self.unseen.limits if self.group_of(n) != 0 else self.stops
-            levels.shrink(self.orders.level(n), less)
+            queues = self.unseen.queues if self.group_of(n) != 0 else self.stop_queues
+            queues.shrink(self.orders.level(n), less)
             return
-        self.levels.shrink(self.orders.level(n), less)
+        self.queues.shrink(self.orders.level(n), less)
         if self.is_recorded:
             self.updates.write(REDUCED, side, self.orders.order_id[n], price, less, 0)
 
@@ -270,7 +270,7 @@ class Books:
         orders.cum[n] += quantity
         if orders.leaves[n] != quantity:
             orders.leaves[n] -= quantity
-            self.levels.shrink(orders.level(n), quantity)
+            self.queues.shrink(orders.level(n), quantity)
         else:
             self._show_next(n, side)
         self.cancel_partner(partner)
@@ -280,7 +280,7 @@ class Books:
         orders.cum[n] += quantity
         if orders.leaves[n] != quantity:
             orders.leaves[n] -= quantity
-            self.unseen.limits.shrink(orders.level(n), quantity)
+            self.unseen.queues.shrink(orders.level(n), quantity)
         else:
             self._leave_outside(n)
             self.names.index.remove(n)

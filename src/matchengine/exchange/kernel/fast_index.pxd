@@ -6,12 +6,18 @@ from matchengine.exchange.kernel.fast_state cimport Names, OrderIndex, OrderPool
 from matchengine.exchange.kernel.order_index cimport CODE, NEXT, _OWNERS
 from matchengine.exchange.kernel.order_pool cimport ACCOUNT
 
+#: The hash code of a name, and its bucket, which stays the same during a run.
+ctypedef struct Hashed:
+    i64 code
+    i32* head
 
-cdef inline i64 code_of(Names* names, i64 account, i64 cl_ord_id) noexcept:
+
+cdef inline Hashed hashed(Names* names, OrderIndex* index, i64 account, i64 cl_ord_id) noexcept:
     cdef i64 low = <u32>(cl_ord_id >> 12) * names.a
     cdef i64 high = <u32>(cl_ord_id >> 44) * names.b
     cdef i64 owner = <u32>account * names.c
-    return (((low + high + owner) >> 33) & 0x3FFF_FFFF) ^ (cl_ord_id & 0xFFF)
+    cdef i64 code = (((low + high + owner) >> 33) & 0x3FFF_FFFF) ^ (cl_ord_id & 0xFFF)
+    return Hashed(code, &index.named[bucket(index, code)])
 
 
 cdef inline i64 bucket(OrderIndex* index, i64 code) noexcept:
@@ -20,13 +26,13 @@ cdef inline i64 bucket(OrderIndex* index, i64 code) noexcept:
     return at & (index.mask >> (at >= index.buckets))
 
 
-cdef inline i64 find(OrderIndex* index, OrderPool* orders, i64 account, i64 cl_ord_id, i64 code) noexcept:
-    """The open order of this name, whose code is given, or 0."""
-    cdef i64 n = index.named[bucket(index, code)]
+cdef inline i64 find(OrderIndex* index, OrderPool* orders, i64 account, i64 cl_ord_id, Hashed name) noexcept:
+    """The open order of this name, or 0."""
+    cdef i64 n = name.head[0]
     # Slot 0 is read like an order without a next one.  So an empty chain and one of another name take the same
     # branches, which the processor predicts.
     while True:
-        if index.entries[2 * n + CODE] == code:
+        if index.entries[2 * n + CODE] == name.code:
             if orders.cl_ord_id[n] == cl_ord_id and orders.places[2 * n + ACCOUNT] == account:
                 return n
         n = index.entries[2 * n + NEXT]
@@ -39,11 +45,11 @@ cdef inline bint covers(OrderIndex* index, OrderPool* orders) noexcept:
     return index.slots >= orders.slots and index.buckets >= orders.slots
 
 
-cdef inline void add(OrderIndex* index, OrderPool* orders, i64 n, i64 code) noexcept:
+cdef inline void add(OrderIndex* index, OrderPool* orders, i64 n, Hashed name) noexcept:
     """Enter order ``n`` in both tables."""
     index.count += 1
     index.owners[orders.places[2 * n + ACCOUNT] & (_OWNERS - 1)] += 1
-    add_name(index, n, code)
+    add_name(index, n, name)
     link(&index.numbered[bucket(index, orders.order_id[n])], &index.next_numbered[n], n)
 
 
@@ -55,9 +61,9 @@ cdef inline void remove(OrderIndex* index, OrderPool* orders, i64 n) noexcept:
     unlink(&index.numbered[bucket(index, orders.order_id[n])], index.next_numbered, 1, n)
 
 
-cdef inline void add_name(OrderIndex* index, i64 n, i64 code) noexcept:
-    index.entries[2 * n + CODE] = <i32>code
-    link(&index.named[bucket(index, code)], &index.entries[2 * n + NEXT], n)
+cdef inline void add_name(OrderIndex* index, i64 n, Hashed name) noexcept:
+    index.entries[2 * n + CODE] = <i32>name.code
+    link(name.head, &index.entries[2 * n + NEXT], n)
 
 
 cdef inline void remove_name(OrderIndex* index, i64 n) noexcept:

@@ -17,7 +17,7 @@ from matchengine.exchange.kernel.codes cimport (
     MARKET, MARKET_REMAINDER, NEW, OLD_FLAGS, QUANTITY_IS_LEAVES, REDUCE, REDUCED, REPLACE, REPLACED_NEW, REPLACED_PART,
     REPORT_WORDS, SELL, UNKNOWN_ORDER,
 )
-from matchengine.exchange.kernel.fast_index cimport add_name, bucket, code_of, covers, find, remove_name
+from matchengine.exchange.kernel.fast_index cimport Hashed, add_name, covers, find, hashed, remove_name
 from matchengine.exchange.kernel.fast_levels cimport leave_queue, shrink
 from matchengine.exchange.kernel.fast_records cimport has_room, report, sequence_of, update, write
 from matchengine.exchange.kernel.fast_state cimport InstrumentRules, Matching, PriceSteps, Run, run_of
@@ -76,14 +76,14 @@ cdef inline void execute_commands(Matching* books) noexcept:
     cdef i64 last = PyBytes_GET_SIZE(<object>books.batch) - COMMAND_SIZE
     if not (0 <= books.at <= last and covers(run.index, run.orders)):
         return
-    cdef i64 following = look_ahead(&run, <Command*>(batch + books.at))
-    cdef i64 code
+    cdef Hashed following = look_ahead(&run, <Command*>(batch + books.at))
+    cdef Hashed name
     cdef Outcome outcome = DONE
     while outcome == DONE and books.at <= last and books.budget > 0 and has_room(&run):
-        code = following
+        name = following
         following = look_ahead(&run, <Command*>(batch + min(books.at + COMMAND_SIZE, last)))
         run.reports.command = books.position << 32
-        outcome = execute(&run, <Command*>(batch + books.at), code)
+        outcome = execute(&run, <Command*>(batch + books.at), name)
         if outcome != DECLINED:
             books.at += COMMAND_SIZE
             books.position += 1
@@ -92,24 +92,25 @@ cdef inline void execute_commands(Matching* books) noexcept:
     run.reports.numbered = run.reports.used
 
 
-cdef inline i64 look_ahead(Run* run, Command* c) noexcept:
-    """The hash code of the name that a command begins with.  Its bucket is loaded while the command before runs."""
+cdef inline Hashed look_ahead(Run* run, Command* c) noexcept:
+    """The name that a command begins with.  Its bucket is loaded while the command before runs."""
     cdef i64 other = c.orig_cl_ord_id
-    cdef i64 code = code_of(run.names, c.account, other ^ ((other ^ c.cl_ord_id) & -<i64>(c.type == NEW)))
-    prefetch(&run.index.named[bucket(run.index, code)])
+    cdef i64 cl_ord_id = other ^ ((other ^ c.cl_ord_id) & -<i64>(c.type == NEW))
+    cdef Hashed name = hashed(run.names, run.index, c.account, cl_ord_id)
+    prefetch(name.head)
     # The processor's own reading ahead stops at each page.  Behind the batch, this has no effect.
     prefetch(c + 16)
-    return code
+    return name
 
 
-cdef inline Outcome execute(Run* run, Command* c, i64 code) noexcept:
+cdef inline Outcome execute(Run* run, Command* c, Hashed name) noexcept:
     cdef i64* sequence = sequence_of(run, c.account)
     if c.invalid != 0 or sequence == NULL:
         return DECLINED
     if c.type == NEW:
-        return enter(run, c, code, sequence)
+        return enter(run, c, name, sequence)
     if c.type == CANCEL or c.type == REPLACE or c.type == REDUCE:
-        return amend(run, c, code, sequence)
+        return amend(run, c, name, sequence)
     return DECLINED
 
 
@@ -120,11 +121,11 @@ cdef inline bint has_rules(Run* run, i64 instrument) noexcept:
 
 # --- new orders ------------------------------------------------------------------------------
 
-cdef inline Outcome enter(Run* run, Command* c, i64 code, i64* sequence) noexcept:
+cdef inline Outcome enter(Run* run, Command* c, Hashed name, i64* sequence) noexcept:
     cdef i64 n = run.orders.free
     if n == 0 or not is_plain_order(run, c):
         return DECLINED
-    if find(run.index, run.orders, c.account, c.cl_ord_id, code) != 0:
+    if find(run.index, run.orders, c.account, c.cl_ord_id, name) != 0:
         return DECLINED
     run.books.last_order_id += 1
     run.orders.free = run.orders.links[2 * n + BEHIND]
@@ -134,7 +135,7 @@ cdef inline Outcome enter(Run* run, Command* c, i64 code, i64* sequence) noexcep
     run.orders.order_id[n] = run.books.last_order_id
     run.orders.places[2 * n + ACCOUNT] = c.account
     cdef i64 remainder = MARKET_REMAINDER if c.price == 0 else IOC_REMAINDER * (c.how >> 4 == IOC)
-    cdef Taker taker = Taker(n, 2 * c.instrument + c.way - 1, c.price, remainder, False, code, sequence)
+    cdef Taker taker = Taker(n, 2 * <i64>c.instrument + c.way - 1, c.price, remainder, False, name, sequence)
     report(run, sequence, ACCEPTED, n, taker.side, c.price, c.quantity, 0)
     return DONE if execute_taker(run, &taker) else BEGUN
 
@@ -152,8 +153,8 @@ cdef inline bint is_plain_order(Run* run, Command* c) noexcept:
 
 # --- commands on open orders -----------------------------------------------------------------
 
-cdef inline Outcome amend(Run* run, Command* c, i64 code, i64* sequence) noexcept:
-    cdef i64 n = find(run.index, run.orders, c.account, c.orig_cl_ord_id, code)
+cdef inline Outcome amend(Run* run, Command* c, Hashed name, i64* sequence) noexcept:
+    cdef i64 n = find(run.index, run.orders, c.account, c.orig_cl_ord_id, name)
     if n == 0:
         write(run, AMEND_REJECTED | UNKNOWN_ORDER << 24, c.instrument, c.account, 0, c.cl_ord_id, c.orig_cl_ord_id)
         return DONE
@@ -194,18 +195,18 @@ cdef inline Outcome replace(Run* run, Command* c, Target* order) noexcept:
     leave(run, order)
     run.orders.leaves[n] = leaves
     report_replaced(run, c, order, c.price)
-    cdef Taker taker = Taker(n, order.side, c.price, 0, True, 0, order.sequence)
+    cdef Taker taker = Taker(n, order.side, c.price, 0, True, Hashed(0, NULL), order.sequence)
     return DONE if execute_taker(run, &taker) else BEGUN
 
 
 cdef inline bint rename(Run* run, Command* c, i64 n) noexcept:
     """Give an order the new name of a REPLACE; False, and no change, if another order has it."""
-    cdef i64 code = code_of(run.names, c.account, c.cl_ord_id)
-    if find(run.index, run.orders, c.account, c.cl_ord_id, code) != 0:
+    cdef Hashed name = hashed(run.names, run.index, c.account, c.cl_ord_id)
+    if find(run.index, run.orders, c.account, c.cl_ord_id, name) != 0:
         return False
     run.orders.cl_ord_id[n] = c.cl_ord_id
     remove_name(run.index, n)
-    add_name(run.index, n, code)
+    add_name(run.index, n, name)
     return True
 
 

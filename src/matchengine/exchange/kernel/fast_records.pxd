@@ -51,6 +51,8 @@ cdef inline i64* write(Run* run, i64 word, i64 instrument, i64 account, i64 orde
 
 cdef inline i64* report(Run* run, i64* sequence, i64 word, i64 n, i64 side, i64 price, i64 leaves, i64 orig) noexcept:
     """Tell how an order stands, and count the report for its instrument and its account."""
+    # Read before any word is written, so that the compiler can leave out the zeros that are overwritten.
+    cdef i64 cum = run.orders.cum[n]
     sequence[0] += 1
     run.sequences.books[side >> 1] += 1
     cdef i64* words = write(
@@ -59,13 +61,13 @@ cdef inline i64* report(Run* run, i64* sequence, i64 word, i64 n, i64 side, i64 
     )
     words[6] = price
     words[9] = leaves
-    words[10] = run.orders.cum[n]
+    words[10] = cum
     return words
 
 
-cdef inline void add_fill(Run* run, i64* words, i64 price, i64 quantity) noexcept:
-    """Put the last trade into a report."""
-    words[5] = run.books.last_trade_id
+cdef inline void add_fill(i64* words, i64 trade_id, i64 price, i64 quantity) noexcept:
+    """Put a trade into a report."""
+    words[5] = trade_id
     words[7] = price
     words[8] = quantity
 

@@ -5,7 +5,7 @@ against mypyc's header.  Each field is described in the Python module of its cla
 """
 
 from cpython.object cimport PyObject
-from libc.stdint cimport int32_t as i32, int64_t as i64
+from libc.stdint cimport int32_t as i32, int64_t as i64, uint8_t as u8
 
 cdef extern from "__native_native.h":
     """
@@ -51,12 +51,11 @@ cdef extern from "__native_native.h":
 
     ctypedef struct PriceLevels "matchengine___exchange___kernel___price_levels___PriceLevelsObject":
         i64* key "_key.items"
-        i64* total "_total.items"
         i32* first "_first.items"
         i32* worse "_worse.items"
-        i32* queues "_queues.items"
         i32* links "_links.items"
         i32* tree "_tree.items"
+        u8* bits "_bits.items"
         i32* root "_root.items"
         i32* best "_best.items"
         i32* recent "_recent.items"

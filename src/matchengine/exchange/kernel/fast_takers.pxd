@@ -7,7 +7,7 @@ budget of the step is used, where something has to grow, and at an order with te
 from libc.stdint cimport INT64_MAX, int32_t as i32, int64_t as i64
 
 from matchengine.exchange.kernel.codes cimport ADDED, CANCELED, TRADED, TRADED_FULL, TRADED_PART
-from matchengine.exchange.kernel.fast_index cimport add, remove
+from matchengine.exchange.kernel.fast_index cimport Hashed, add, remove
 from matchengine.exchange.kernel.fast_levels cimport join_queue, leave_queue, level_at, meeting, shrink
 from matchengine.exchange.kernel.fast_records cimport add_fill, has_room, note_trade, report, sequence_of, update
 from matchengine.exchange.kernel.fast_state cimport Run
@@ -21,15 +21,16 @@ ctypedef struct Taker:
     i64 price
     i64 remainder
     bint is_named
-    #: The hash code of its name, if that is not in the index yet.
-    i64 code
+    #: Its name, if that is not in the index yet.
+    Hashed name
     i64* sequence
 
 
 cdef inline bint execute_taker(Run* run, Taker* taker) noexcept:
     """Let a taker trade and settle; False if the typed kernel has to go on with it."""
     cdef i64 price = taker.price if taker.price != 0 or taker.side & 1 else INT64_MAX
-    cdef i64 limit = price if taker.side & 1 else -price
+    # Negative for a bid.  Without a branch, because the processor cannot predict the side.
+    cdef i64 limit = price * (2 * (taker.side & 1) - 1)
     if trade(run, taker, limit) and settle(run, taker, limit):
         return True
     run.books.taker = taker.n
@@ -67,15 +68,16 @@ cdef inline void fill(Run* run, Taker* taker, i64 level, i64 maker, i64* sequenc
     cdef i64 quantity = min(run.orders.leaves[taker.n], run.orders.leaves[maker])
     cdef i64 wanted = run.orders.leaves[taker.n] - quantity
     cdef i64 left = run.orders.leaves[maker] - quantity
-    run.books.last_trade_id += 1
+    cdef i64 trade_id = run.books.last_trade_id + 1
+    run.books.last_trade_id = trade_id
     run.orders.leaves[taker.n] = wanted
     run.orders.cum[taker.n] += quantity
     run.orders.cum[maker] += quantity
     cdef i64* words = report(run, taker.sequence, traded(wanted), taker.n, taker.side, taker.price, wanted, 0)
-    add_fill(run, words, price, quantity)
+    add_fill(words, trade_id, price, quantity)
     words = report(run, sequence, traded(left), maker, side, price, left, 0)
-    add_fill(run, words, price, quantity)
-    update(run, TRADED, maker, side, price, quantity, run.books.last_trade_id)
+    add_fill(words, trade_id, price, quantity)
+    update(run, TRADED, maker, side, price, quantity, trade_id)
     note_trade(run, side >> 1, price, quantity)
     if left != 0:
         run.orders.leaves[maker] = left
@@ -86,7 +88,7 @@ cdef inline void fill(Run* run, Taker* taker, i64 level, i64 maker, i64* sequenc
 
 
 cdef inline bint settle(Run* run, Taker* taker, i64 limit) noexcept:
-    """End the taker, or let it rest; False, and no change, if there is no room for its level."""
+    """End the taker, or let it rest; False, and no change, if there is no room for its level or its tally."""
     cdef i64 n = taker.n
     cdef i64 leaves = run.orders.leaves[n]
     if leaves == 0 or taker.remainder != 0:
@@ -95,11 +97,10 @@ cdef inline bint settle(Run* run, Taker* taker, i64 limit) noexcept:
         release(run, n, taker.is_named)
         return True
     cdef i64 level = level_at(run.levels, taker.side, limit)
-    if level == 0:
+    if level == 0 or not join_queue(run.levels, run.orders, level, n):
         return False
     if not taker.is_named:
-        add(run.index, run.orders, n, taker.code)
-    join_queue(run.levels, run.orders, level, n)
+        add(run.index, run.orders, n, taker.name)
     update(run, ADDED, n, taker.side, taker.price, leaves, 0)
     return True
 

@@ -7,7 +7,7 @@ from typing import Final, final
 from mypy_extensions import i64
 
 from matchengine.exchange.kernel.codes import CANCEL_OLDEST
-from matchengine.exchange.kernel.price_levels import PriceLevels
+from matchengine.exchange.kernel.queues import Queues
 from matchengine.exchange.kernel.trading import Trading
 
 
@@ -109,7 +109,7 @@ class FillCheck:
         if self.missing <= 0:
             self._end(is_enough=True)
         elif level != 0 and unseen.is_within(level, self.price, self.limit):
-            self._look_into(unseen.limits, level)
+            self._look_into(unseen.queues, level)
         else:
             self.group = i64(unseen.next[self.group])
             self._open_group()
@@ -120,20 +120,17 @@ class FillCheck:
         if level == 0 or books.levels.key[level] + self.limit > 0 or self.missing <= 0:
             self._end(self.missing <= self.unseen)
             return
-        self._look_into(books.levels, level)
+        self._look_into(books.queues, level)
         if self.order == 0 and self.missing > 0:
             self.missing -= books.hidden.at_most(level, self.missing)
 
-    def _look_into(self, levels: PriceLevels, level: i64) -> None:
+    def _look_into(self, queues: Queues, level: i64) -> None:
         """Count what a level shows, or go to its first order if one of the same owner may be there."""
-        self.level = i64(levels.worse[level])
+        self.level = i64(queues.levels.worse[level])
         if self.is_wary and self.left != 0:
-            self.order = i64(levels.first[level])
-        elif levels.carry(level) != 0:
-            # The level has more than 2^63 - 1, and so more than any order wants.
-            self.missing = 0
+            self.order = i64(queues.levels.first[level])
         else:
-            self.missing -= levels.total[level]
+            self.missing -= queues.total(level)
 
     def _look_at_order(self) -> None:
         books, n = self.books, self.order

@@ -8,7 +8,8 @@ from matchengine.exchange.kernel.codes import AUCTION_ONLY, MAX_POSITION
 from matchengine.exchange.kernel.mass_cancel import EVERYONE
 from matchengine.exchange.kernel.matching import Matching
 from matchengine.exchange.kernel.order_pool import OrderPool
-from matchengine.exchange.kernel.price_levels import ABOVE, BESIDE, BIT, PriceLevels
+from matchengine.exchange.kernel.price_levels import ABOVE, BESIDE, PriceLevels
+from matchengine.exchange.kernel.queues import LAST, Queues
 
 
 def check_books(books: Matching) -> None:
@@ -18,22 +19,22 @@ def check_books(books: Matching) -> None:
     require(books.taker == 0, "a taker is under way")
     last_side = 2 * books.instruments + 1
     require(not books.has_errands, "something is left to be done")
-    resting = check_levels(orders, books.levels, last_side)
+    resting = check_levels(books.queues, last_side)
     check_hidden(books, last_side)
-    waiting = check_levels(orders, books.stops, last_side)
+    waiting = check_levels(books.stop_queues, last_side)
     check_apart(books)
     check_open(books)
     unseen = check_unseen(books)
     require(unseen == books.unseen_orders, "the number of unseen orders")
     waiting += unseen
     require(waiting == books.outside, "the number of orders outside the book")
-    ending = check_levels(books.agenda.entries, books.agenda.times, 3)
+    ending = check_levels(books.agenda.queues, 3)
     require(ending + free_orders(books.agenda.entries) == books.agenda.entries.slots - 1, "slots of endings")
     timers = books.timers.agenda
-    waiting_accounts = check_levels(timers.entries, timers.times, 3)
+    waiting_accounts = check_levels(timers.queues, 3)
     require(waiting_accounts + free_orders(timers.entries) == timers.entries.slots - 1, "slots of timers")
     trailing = books.trailing
-    followed = check_levels(trailing.entries, trailing.marks, last_side)
+    followed = check_levels(trailing.queues, last_side)
     require(followed + free_orders(trailing.entries) == trailing.entries.slots - 1, "slots of trailing stops")
     check_terms(books, ending)
     require(resting + waiting + free_orders(orders) == orders.slots - 1, "slots of orders")
@@ -114,7 +115,7 @@ def check_unseen(books: Matching) -> i64:
         free = i64(unseen.next[free])
     require(groups == len(unseen.next) - 1, "groups of unseen orders")
     check_found(books)
-    return check_levels(books.orders, unseen.limits, 2 * groups + 1)
+    return check_levels(unseen.queues, 2 * groups + 1)
 
 
 def check_found(books: Matching) -> None:
@@ -129,8 +130,9 @@ def check_found(books: Matching) -> None:
         side += 1
 
 
-def check_levels(orders: OrderPool, levels: PriceLevels, last_side: i64) -> i64:
+def check_levels(queues: Queues, last_side: i64) -> i64:
     """The number of orders in all queues."""
+    levels = queues.levels
     resting: i64 = 0
     used: i64 = 0
     nodes: i64 = 0
@@ -150,7 +152,8 @@ def check_levels(orders: OrderPool, levels: PriceLevels, last_side: i64) -> i64:
             require(levels.side(level) == side, "a level's side")
             require((levels.key[level] < 0) == (side & 1 == 0), "a level's sign")
             require(previous == 0 or levels.key[previous] < levels.key[level], "the order of levels")
-            resting += check_queue(orders, levels, level)
+            resting += check_queue(queues, level)
+            used += 1 if levels.tally(level) != 0 else 0
             side_levels += 1
             previous = level
             level = i64(levels.worse[level])
@@ -219,8 +222,9 @@ def require(holds: bool, what: str) -> None:
         raise AssertionError(what)
 
 
-def check_queue(orders: OrderPool, levels: PriceLevels, level: i64) -> i64:
+def check_queue(queues: Queues, level: i64) -> i64:
     """The number of orders at a level."""
+    orders, levels = queues.orders, queues.levels
     count: i64 = 0
     total: int = 0
     before: i64 = 0
@@ -234,9 +238,13 @@ def check_queue(orders: OrderPool, levels: PriceLevels, level: i64) -> i64:
         count += 1
         before = n
         n = orders.behind(n)
-    require(levels.last(level) == before, "a level's last order")
-    require(levels.count(level) == count, "a level's number of orders")
-    require(levels.whole_total(level) == total, "a level's total")
+    tally = levels.tally(level)
+    require((tally != 0) == (count > 1), "which levels have a tally")
+    if tally != 0:
+        require(levels.side(tally) == 0, "a tally's side")
+        require(i64(levels.links[4 * tally + LAST]) == before, "a level's last order")
+    require(queues.count(level) == count, "a level's number of orders")
+    require(queues.whole_total(level) == total, "a level's total")
     return count
 
 
@@ -248,14 +256,14 @@ def check_tree(levels: PriceLevels, side: i64, ref: i64, above: i64, bit: i64) -
     if ref < 0:
         require(levels.parent(-ref) == above, "a level's parent")
         if above != 0:
-            way = (levels.key[-ref] >> i64(levels.tree[4 * above + BIT])) & 1
-            require(i64(levels.tree[4 * above + way]) == ref, "a level's way")
+            way = (levels.key[-ref] >> i64(levels.bits[above])) & 1
+            require(i64(levels.tree[3 * above + way]) == ref, "a level's way")
         return 1
-    require(i64(levels.tree[4 * ref + ABOVE]) == above, "a node's upward link")
-    require(i64(levels.tree[4 * ref + BIT]) < bit, "the order of bits")
-    bit = i64(levels.tree[4 * ref + BIT])
-    left = i64(levels.tree[4 * ref])
-    right = i64(levels.tree[4 * ref + 1])
+    require(i64(levels.tree[3 * ref + ABOVE]) == above, "a node's upward link")
+    require(i64(levels.bits[ref]) < bit, "the order of bits")
+    bit = i64(levels.bits[ref])
+    left = i64(levels.tree[3 * ref])
+    right = i64(levels.tree[3 * ref + 1])
     return check_tree(levels, side, left, ref, bit) + check_tree(levels, side, right, ref, bit)
 
 
@@ -274,8 +282,8 @@ def free_levels(levels: PriceLevels) -> i64:
     count: i64 = 0
     n = levels.free
     while n != 0:
-        require(levels.last(n) == 0, "an order at a free level")
-        require(levels.carry(n) == 0, "a free level's total")
+        require(levels.first[n] == 0, "an order at a free level")
+        require(levels.tally(n) == 0, "a free level's tally")
         require(levels.side(n) == 0, "a free level's side")
         count += 1
         n = i64(levels.worse[n])
@@ -288,7 +296,7 @@ def free_nodes(levels: PriceLevels) -> i64:
     n = levels.free_node
     while n != 0:
         count += 1
-        n = i64(levels.tree[4 * n + ABOVE])
+        n = i64(levels.tree[3 * n + ABOVE])
     return count
 
 

@@ -312,12 +312,12 @@ class Kernel:
     def levels(self, level: i64, limit: i64) -> tuple[list[tuple[int, int, int]], int]:
         """Up to ``limit`` levels from ``level`` on, as (price, quantity, number of orders), and the one behind them."""
         self._require_sound()
-        levels = self._books.levels
+        levels, queues = self._books.levels, self._books.queues
         found: list[tuple[int, int, int]] = []
         while level != 0 and limit > 0:
             key = levels.key[level]
             price = -key if key < 0 else key
-            found.append((int(price), levels.whole_total(level), int(levels.count(level))))
+            found.append((int(price), queues.whole_total(level), int(queues.count(level))))
             level = i64(levels.worse[level])
             limit -= 1
         return found, int(level)
@@ -325,9 +325,9 @@ class Kernel:
     def level(self, side: i64, key: i64) -> tuple[int, int]:
         """The quantity and the number of orders at a price of a side index."""
         self._require_sound()
-        levels = self._books.levels
-        level = levels.find(side, key)
-        return (levels.whole_total(level), int(levels.count(level))) if level != 0 else (0, 0)
+        queues = self._books.queues
+        level = queues.levels.find(side, key)
+        return (queues.whole_total(level), int(queues.count(level))) if level != 0 else (0, 0)
 
     def best(self, side: i64) -> i64:
         """The best level of a side index, or 0."""
@@ -372,9 +372,9 @@ class Kernel:
         while level != 0 and quantity > 0 and limit > 0:
             key = levels.key[level]
             price = -key if key < 0 else key
-            taken = quantity
-            if levels.carry(level) == 0 and levels.total[level] < taken:
-                taken = levels.total[level]
+            taken = self._books.queues.total(level)
+            if taken > quantity:
+                taken = quantity
             quantity -= taken
             limit -= 1
             # Where the product fits into 64 bits, no object is made for it.

@@ -10,13 +10,14 @@ from collections.abc import Iterable
 from typing import Final
 
 from librt.vecs import append, vec
-from mypy_extensions import i32, i64
+from mypy_extensions import i32, i64, u8
 
 #: How many numbers an array has when it gets its room: a copy of so many takes microseconds.
 _LONG: Final = 8192
 #: The room is 32 MiB.  An array that fills it grows by doubling again.
 _ROOM_I64: Final = 4_194_304
 _ROOM_I32: Final = 8_388_608
+_ROOM_U8: Final = 33_554_432
 
 
 def add_i64(array: vec[i64], number: i64) -> vec[i64]:
@@ -33,6 +34,14 @@ def add_i32(array: vec[i32], number: i32) -> vec[i32]:
     if len(array) == _LONG:
         numbers: Iterable[i32] = array
         array = vec[i32](numbers, capacity=_ROOM_I32)
+    return append(array, number)
+
+
+def add_u8(array: vec[u8], number: u8) -> vec[u8]:
+    """As :func:`add_i64`."""
+    if len(array) == _LONG:
+        numbers: Iterable[u8] = array
+        array = vec[u8](numbers, capacity=_ROOM_U8)
     return append(array, number)
 
 

@@ -41,14 +41,14 @@ class Names:
 
     def find(self, account: i64, cl_ord_id: i64, code: i64) -> i64:
         """The open order of this name, whose code is given, or 0."""
-        index, orders = self.index, self.orders
-        bucket = index.bucket(code)
-        n = i64(index.named[bucket])
+        bucket = self.index.bucket(code)
+        n = i64(self.index.named[bucket])
         while n != 0:
             # The code stands beside the link to the next order.  Of other orders, nothing else is read.
-            if index.code(n) == code and orders.cl_ord_id[n] == cl_ord_id and orders.account(n) == account:
+            is_like = self.index.code(n) == code
+            if is_like and self.orders.cl_ord_id[n] == cl_ord_id and self.orders.account(n) == account:
                 return n
-            n = index.next_named(n)
+            n = self.index.next_named(n)
         return n
 
     def find_id(self, order_id: i64) -> i64:

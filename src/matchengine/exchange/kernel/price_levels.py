@@ -14,21 +14,17 @@ from __future__ import annotations
 from typing import Final, final
 
 from librt.vecs import append, vec
-from mypy_extensions import i32, i64
+from mypy_extensions import i32, i64, u8
 
-from matchengine.exchange.kernel.codes import HALF, MAX_INT64
-from matchengine.exchange.kernel.long_arrays import add_i32, add_i64, spare_slots
+from matchengine.exchange.kernel.long_arrays import add_i32, add_i64, add_u8, spare_slots
 
-#: Where the fields of a level are: ``queues[2 * level + LAST]`` and ``links[4 * level + BETTER]``.
-LAST: Final = 0
-COUNT: Final = 1
+#: Where the fields of a level are: ``links[4 * level + BETTER]``.  For TALLY see queues.py.
 BETTER: Final = 0
 SIDE: Final = 1
 PARENT: Final = 2
-CARRY: Final = 3
-#: Where an inner node has the number of the bit that it tests, and the node above it.
-BIT: Final = 2
-ABOVE: Final = 3
+TALLY: Final = 3
+#: Where an inner node has the node above it: ``tree[3 * node + ABOVE]``.  Its two children come before that.
+ABOVE: Final = 2
 #: The PARENT of a best level that stands beside the tree.
 BESIDE: Final = -1
 
@@ -40,9 +36,9 @@ RECENT: Final = 1024
 class PriceLevels:
     """The pool of levels, the pool of inner nodes, and where each side begins.
 
-    Together the orders of a level may hold more than 2^63 - 1: its total is ``total`` plus 2^63 times CARRY.
     In the tree, a positive reference is an inner node and a negative one a level.
     Slots that are free are linked through ``worse``, nodes through the one above.
+    In a free slot, ``first``, SIDE and TALLY are 0.
     Slot 0 stands for no level: links may be written there, but are never read.
     """
 
@@ -50,17 +46,16 @@ class PriceLevels:
         # levels
         #: The price, and for bids its negative: on both sides, the best level has the lowest key.
         self.key: vec[i64] = vec[i64]([0])
-        self.total: vec[i64] = vec[i64]([0])
         #: The oldest order, and the next worse level.
         self.first: vec[i32] = vec[i32]([0])
         self.worse: vec[i32] = vec[i32]([0])
-        self.queues: vec[i32] = vec[i32]([0, 0])
         self.links: vec[i32] = vec[i32]([0, 0, 0, 0])
         self.slots: i64 = 1
         self.free: i64 = 0
-        # inner nodes, four numbers each, so that a step down the tree touches one cache line: node n has its children
-        # at 4 * n and 4 * n + 1, then its bit, then the node above it
-        self.tree: vec[i32] = vec[i32]([0, 0, 0, 0])
+        # inner nodes
+        self.tree: vec[i32] = vec[i32]([0, 0, 0])
+        #: The number of the bit that a node tests.
+        self.bits: vec[u8] = vec[u8]([0])
         self.nodes: i64 = 1
         self.free_node: i64 = 0
         # sides; an instrument has two, and no instrument has the number 0
@@ -77,16 +72,6 @@ class PriceLevels:
     # --- fields of a level -------------------------------------------------------------------
     # The compiler counts no reference to an array that is read at a local variable, so the position is computed first.
 
-    def count(self, level: i64) -> i64:
-        """The number of orders."""
-        at = 2 * level + COUNT
-        return i64(self.queues[at])
-
-    def last(self, level: i64) -> i64:
-        """The latest order."""
-        at = 2 * level + LAST
-        return i64(self.queues[at])
-
     def side(self, level: i64) -> i64:
         """The side index."""
         at = 4 * level + SIDE
@@ -102,9 +87,9 @@ class PriceLevels:
         at = 4 * level + PARENT
         return i64(self.links[at])
 
-    def carry(self, level: i64) -> i64:
-        """How many times 2^63 comes on top of ``total``."""
-        at = 4 * level + CARRY
+    def tally(self, level: i64) -> i64:
+        """The slot that counts the level's orders; 0 if it has only one."""
+        at = 4 * level + TALLY
         return i64(self.links[at])
 
     def best_price(self, side: i64) -> i64:
@@ -113,42 +98,12 @@ class PriceLevels:
         key = self.key[level]
         return 0 if level == 0 else -key if key < 0 else key
 
-    # --- what stands at a level --------------------------------------------------------------
-
     def meeting(self, side: i64, limit: i64) -> i64:
         """The best level of ``side`` if a taker with key ``limit`` meets it, or 0."""
         level = i64(self.best[side])
         if level != 0 and self.key[level] + limit > 0:
             return 0
         return level
-
-    def grow(self, level: i64, quantity: i64) -> None:
-        """Add to a level's total."""
-        total = self.total[level]
-        if total < HALF and quantity < HALF:
-            self.total[level] = total + quantity
-            return
-        room = MAX_INT64 - total
-        if quantity <= room:
-            self.total[level] = total + quantity
-        else:
-            self.total[level] = quantity - room - 1
-            self.links[4 * level + CARRY] += 1
-
-    def shrink(self, level: i64, quantity: i64) -> None:
-        """Take from a level's total."""
-        total = self.total[level] - quantity
-        if total < 0:
-            # The mask adds 2^63, which comes from the carry.
-            total &= MAX_INT64
-            self.links[4 * level + CARRY] -= 1
-        self.total[level] = total
-
-    def whole_total(self, level: i64) -> int:
-        """The quantity that a level's orders have left together."""
-        carry: int = self.carry(level)
-        total: int = self.total[level]
-        return carry * 9223372036854775808 + total
 
     # --- finding, making and dropping levels -------------------------------------------------
 
@@ -162,7 +117,7 @@ class PriceLevels:
         return level if self.key[level] == key else 0
 
     def at(self, side: i64, key: i64) -> i64:
-        """The level with this key; made if there is none, and then LAST and CARRY are 0."""
+        """The level with this key; made if there is none, and then it has no first order."""
         best = i64(self.best[side])
         if best == 0 or key < self.key[best]:
             return self._make_best(side, key, best)
@@ -179,7 +134,7 @@ class PriceLevels:
         return level
 
     def drop(self, level: i64) -> None:
-        """Take a level out of its side.  Its orders are gone, and LAST and CARRY are 0."""
+        """Take a level out of its side.  Its orders are gone, and so is its tally."""
         links, worse_links = self.links, self.worse
         side, better, worse = i64(links[4 * level + SIDE]), links[4 * level + BETTER], worse_links[level]
         if better != 0:
@@ -193,27 +148,26 @@ class PriceLevels:
         elif node != BESIDE:
             # The node above the level goes with it, and the other child takes its place.  One child is -level.
             tree = self.tree
-            sibling = i64(tree[4 * node]) + i64(tree[4 * node + 1]) + level
-            above = i64(tree[4 * node + ABOVE])
+            sibling = i64(tree[3 * node]) + i64(tree[3 * node + 1]) + level
+            above = i64(tree[3 * node + ABOVE])
             set_above(links, tree, sibling, above)
             if above != 0:
                 replace_child(tree, above, node, sibling)
             else:
                 self.root[side] = i32(sibling)
-            tree[4 * node + ABOVE] = i32(self.free_node)
+            tree[3 * node + ABOVE] = i32(self.free_node)
             self.free_node = node
         # Without a side it is not found as a recent level.
         links[4 * level + SIDE] = 0
-        worse_links[level] = i32(self.free)
-        self.free = level
+        self.first[level] = 0
+        self.give_back(level)
 
     def _nearest(self, side: i64, key: i64) -> i64:
         """A level of the tree whose key has as many leading bits in common with ``key`` as any, or 0."""
         ref = i64(self.root[side])
-        tree = self.tree
+        tree, bits = self.tree, self.bits
         while ref > 0:
-            bit = i64(tree[4 * ref + BIT])
-            ref = i64(tree[4 * ref + ((key >> bit) & 1)])
+            ref = i64(tree[3 * ref + ((key >> i64(bits[ref])) & 1)])
         return -ref
 
     def _make_best(self, side: i64, key: i64, second: i64) -> i64:
@@ -221,7 +175,7 @@ class PriceLevels:
         if second != 0 and self.parent(second) == BESIDE:
             # It is the best one no longer, so it belongs into the tree.
             self._enter(side, second, i64(self.worse[second]))
-        level = self._take(key)
+        level = self.take(key)
         links = self.links
         links[4 * level + BETTER] = 0
         links[4 * level + SIDE] = i32(side)
@@ -233,7 +187,7 @@ class PriceLevels:
 
     def _make(self, side: i64, key: i64, nearest: i64) -> i64:
         """Make a level that is not the best; ``nearest`` is that of :meth:`_enter`."""
-        level = self._take(key)
+        level = self.take(key)
         sibling = self._enter(side, level, nearest)
         links, worse_links = self.links, self.worse
         # The tree is empty, so the best level, which stands beside it, is the only other one.
@@ -262,25 +216,25 @@ class PriceLevels:
             links[4 * level + PARENT] = 0
             return 0
         node = self._take_node()
-        tree = self.tree
+        tree, bits = self.tree, self.bits
         key, other = self.key[level], self.key[nearest]
         difference = key ^ other
         # The new node comes above those on the way up that test lower bits.
         ref = -nearest
         above = i64(links[4 * nearest + PARENT])
-        while above != 0 and difference >> i64(tree[4 * above + BIT]) != 0:
+        while above != 0 and difference >> i64(bits[above]) != 0:
             ref = above
-            above = i64(tree[4 * above + ABOVE])
+            above = i64(tree[3 * above + ABOVE])
         if above != 0:
             replace_child(tree, above, ref, node)
         else:
             self.root[side] = i32(node)
         set_above(links, tree, ref, node)
         way: i64 = 1 if key > other else 0
-        tree[4 * node + way] = i32(-level)
-        tree[4 * node + 1 - way] = i32(ref)
-        tree[4 * node + BIT] = i32(top_bit(difference))
-        tree[4 * node + ABOVE] = i32(above)
+        tree[3 * node + way] = i32(-level)
+        tree[3 * node + 1 - way] = i32(ref)
+        bits[node] = u8(top_bit(difference))
+        tree[3 * node + ABOVE] = i32(above)
         links[4 * level + PARENT] = i32(node)
         return ref
 
@@ -290,19 +244,17 @@ class PriceLevels:
         """Add some free levels and some free nodes where there is none, for the fast path."""
         count = spare_slots(self.slots) if self.free == 0 else 0
         while count > 0:
-            level = self._add_slot()
-            self.worse[level] = i32(self.free)
-            self.free = level
+            self.give_back(self._add_slot())
             count -= 1
         count = spare_slots(self.nodes) if self.free_node == 0 else 0
         while count > 0:
             node = self._add_node()
-            self.tree[4 * node + ABOVE] = i32(self.free_node)
+            self.tree[3 * node + ABOVE] = i32(self.free_node)
             self.free_node = node
             count -= 1
 
-    def _take(self, key: i64) -> i64:
-        """A level without orders, and with numbers that are left over."""
+    def take(self, key: i64) -> i64:
+        """A free slot, now with this key; BETTER and PARENT are left over."""
         level = self.free
         if level != 0:
             self.free = i64(self.worse[level])
@@ -311,12 +263,15 @@ class PriceLevels:
         self.key[level] = key
         return level
 
+    def give_back(self, slot: i64) -> None:
+        """Make a slot free."""
+        self.worse[slot] = i32(self.free)
+        self.free = slot
+
     def _add_slot(self) -> i64:
         self.key = add_i64(self.key, 0)
-        self.total = add_i64(self.total, 0)
         self.first = add_i32(self.first, 0)
         self.worse = add_i32(self.worse, 0)
-        self.queues = add_i32(add_i32(self.queues, 0), 0)
         self.links = add_i32(add_i32(add_i32(add_i32(self.links, 0), 0), 0), 0)
         level = self.slots
         self.slots = level + 1
@@ -326,12 +281,13 @@ class PriceLevels:
         """An inner node, whose numbers are left over."""
         node = self.free_node
         if node != 0:
-            self.free_node = i64(self.tree[4 * node + ABOVE])
+            self.free_node = i64(self.tree[3 * node + ABOVE])
             return node
         return self._add_node()
 
     def _add_node(self) -> i64:
-        self.tree = add_i32(add_i32(add_i32(add_i32(self.tree, 0), 0), 0), 0)
+        self.tree = add_i32(add_i32(add_i32(self.tree, 0), 0), 0)
+        self.bits = add_u8(self.bits, 0)
         node = self.nodes
         self.nodes = node + 1
         return node
@@ -342,14 +298,14 @@ class PriceLevels:
 
 def replace_child(tree: vec[i32], node: i64, old: i64, new: i64) -> None:
     """Put one reference in the place of another below an inner node."""
-    side: i64 = 0 if i64(tree[4 * node]) == old else 1
-    tree[4 * node + side] = i32(new)
+    side: i64 = 0 if i64(tree[3 * node]) == old else 1
+    tree[3 * node + side] = i32(new)
 
 
 def set_above(links: vec[i32], tree: vec[i32], ref: i64, node: i64) -> None:
     """Note the node that stands above a level or an inner node."""
     if ref > 0:
-        tree[4 * ref + ABOVE] = i32(node)
+        tree[3 * ref + ABOVE] = i32(node)
     else:
         links[4 * -ref + PARENT] = i32(node)
 
@@ -357,7 +313,7 @@ def set_above(links: vec[i32], tree: vec[i32], ref: i64, node: i64) -> None:
 def outermost(tree: vec[i32], ref: i64, way: i64) -> i64:
     """The best (way 0) or the worst (way 1) level below a reference."""
     while ref > 0:
-        ref = i64(tree[4 * ref + way])
+        ref = i64(tree[3 * ref + way])
     return -ref
 
 

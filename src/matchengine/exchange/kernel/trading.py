@@ -223,7 +223,7 @@ class Trading(Books):
                 self._trade_with(taker, n, -price if price < 0 else price)
                 return budget - 1
             self.share_of = orders.leaves[taker]
-            self.share_total = levels.whole_total(level)
+            self.share_total = self.queues.whole_total(level)
         if int(self.share_of) >= self.share_total:
             n = 0  # all of them will be filled
         while n != 0:
@@ -416,4 +416,5 @@ def key_of(side: i64, price: i64) -> i64:
     """The key of a price on a side; of any price for 0."""
     if price == 0:
         return -MAX_INT64 if side & 1 == 0 else 0
-    return -price if side & 1 == 0 else price
+    # Negative for a bid.  Without a branch, because the processor cannot predict the side.
+    return price * (2 * (side & 1) - 1)
