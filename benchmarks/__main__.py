@@ -66,7 +66,7 @@ PARTS: dict[str, Callable[[argparse.Namespace], None]] = {
     "feeds": lambda options: asyncio.run(feeds.main(options.data)),
     "web": lambda options: asyncio.run(web_followers.main(options.data, options.pieces)),
     "full_books": lambda options: asyncio.run(full_books.main(options.resting)),
-    "idle": lambda options: asyncio.run(idle.main(options.seconds)),
+    "idle": lambda options: asyncio.run(idle.main(options.seconds, options.older)),
     "heartbeats": lambda _: asyncio.run(heartbeats.main()),
     "memory": lambda options: asyncio.run(memory.main(options.data, options.passes)),
     "side_by_side": lambda options: side_by_side.main(options.rounds, options.kills),
@@ -101,7 +101,7 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=20, help="kills of the failover and side_by_side parts")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of the parts that compare in turn")
     parser.add_argument("--pieces", type=int, default=12, help="pieces of each case of the web part")
-    parser.add_argument("--older", type=Path, help="checkout of another version, for versions, small and connections")
+    parser.add_argument("--older", type=Path, help="another checkout, for versions, small, connections and idle")
     parser.add_argument("--passes", type=int, default=10, help="passes of the memory part")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each run that has no other bound")
     parser.add_argument("--picture", type=Path, help="SVG file for the latency part")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import os
+import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager, chdir
 from pathlib import Path
@@ -10,10 +10,8 @@ from pathlib import Path
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import process_stat
 
 SYMBOL = "BENCH"
-_CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 @asynccontextmanager
@@ -36,7 +34,15 @@ async def running_cluster(
 
 def cpu_s(pids: Iterable[int]) -> float:
     """CPU time that running processes have used so far."""
-    return sum(process_stat(pid, field) for pid in pids for field in (11, 12)) / _CLOCK_TICKS
+    return sum(map(_process_time_s, pids))
+
+
+def _process_time_s(pid: int) -> float:
+    """By Linux's clock of that process, which counts nanoseconds; 0 if it has ended."""
+    try:
+        return time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
+    except OSError:
+        return 0.0
 
 
 def percentile(values: list[float], fraction: float) -> float:

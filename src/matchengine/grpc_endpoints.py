@@ -66,6 +66,9 @@ _PEER_OPTIONS: Final = (
     ("grpc.max_receive_message_length", _MAX_PEER_RESPONSE_BYTES),
     ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
     ("grpc.enable_retries", 0),
+    # Peers answer in a few bytes, so their answers need no wider window.  The pings that measure a connection for that
+    # wake the threads of an idle leader more often than its heartbeats do.
+    ("grpc.http2.bdp_probe", 0),
 )
 _SERVER_OPTIONS: Final = (
     _LOOKAHEAD,

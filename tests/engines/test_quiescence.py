@@ -125,6 +125,28 @@ def test_the_heartbeat_after_a_read_is_punctual(tmp_path, slowdowns, monkeypatch
     asyncio.run(scenario())
 
 
+def test_heartbeats_that_were_apart_are_due_together(tmp_path, slowdowns, monkeypatch):
+    """They are apart after a member was down."""
+    lead = Quiescence._lead
+
+    def due(replica):
+        return [progress.heartbeat_at for progress in replica._raft._leadership.peers.values()]
+
+    async def lead_apart(self, ended):
+        if len(set(due(self._replica))) == 1:
+            next(iter(self._replica._raft._leadership.peers.values())).heartbeat_at -= 1
+        await lead(self, ended)
+
+    async def scenario():
+        async with cluster(tmp_path, replace(TIMING, tick_ms=50)) as nodes:
+            leader, *_ = await quiescent(nodes, slowdowns)
+            await asyncio.sleep(0)
+            assert len(set(due(leader._engine.replica))) == 1
+
+    monkeypatch.setattr(Quiescence, "_lead", lead_apart)
+    asyncio.run(scenario())
+
+
 def test_a_transfer_that_gets_no_answer_times_out_in_normal_ticks(tmp_path, slowdowns, monkeypatch):
     async def scenario():
         async with cluster(tmp_path) as nodes:

@@ -7,6 +7,7 @@ import socket
 import struct
 from contextlib import ExitStack, closing, suppress
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -63,6 +64,15 @@ def test_a_node_at_work_looks_as_soon_as_its_descriptors_grow(monkeypatch):
 
     with ExitStack() as stack:
         asyncio.run(scenario(stack))
+
+
+def test_an_idle_node_looks_after_each_pause_also_after_a_shortened_one(monkeypatch):
+    pauses = AsyncMock(side_effect=[None, TimeoutError])
+    monkeypatch.setattr(connection_limit, "next_look", pauses)
+    accepted = Mock(handles=Mock(return_value=()), next_handle=lambda: 3)
+    with pytest.raises(TimeoutError):
+        asyncio.run(ConnectionLimit(accepted, None, 512).keep())
+    assert accepted.handles.call_count == 2
 
 
 @pytest.mark.parametrize(("files", "most"), [(1024, 512), (20_000, 4096), (resource.RLIM_INFINITY, 4096)])

@@ -105,6 +105,7 @@ def test_grpcs_thread_answers_and_its_processor_time_is_known(monkeypatch):
 
     monkeypatch.setattr(FloodWatch, "_wait", wait)
     monkeypatch.setattr(flood_watch, "_LOOK_S", 0)
+    monkeypatch.setattr(flood_watch, "_IDLE_S", 0)
 
     async def scenario():
         watch = asyncio.create_task(FloodWatch(None, None).keep())
@@ -114,6 +115,24 @@ def test_grpcs_thread_answers_and_its_processor_time_is_known(monkeypatch):
 
     asyncio.run(scenario())
     assert 0 < asked[0] < asked[2]
+
+
+def test_the_thread_is_asked_at_the_first_look_before_which_it_has_worked(monkeypatch):
+    work_s, done_s, asked_after = [0, 0.001, 0.001, 0.001, 0.004, 0.001, 0.4], [], []
+
+    async def look(_):
+        done_s.append(work_s[len(done_s)])
+
+    async def wait(_self, answer):
+        await answer
+        asked_after.append(len(done_s))
+
+    monkeypatch.setattr(flood_watch, "next_look", look)
+    monkeypatch.setattr(flood_watch, "_worked_s", lambda: sum(done_s))
+    monkeypatch.setattr(FloodWatch, "_wait", wait)
+    with pytest.raises(IndexError):  # there are no more looks
+        asyncio.run(FloodWatch(None, None).keep())
+    assert asked_after == [0, 5, 7]
 
 
 def test_without_the_clock_of_a_thread_nothing_ends(monkeypatch):

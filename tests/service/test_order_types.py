@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import time
+from types import SimpleNamespace
 
 import pytest
 
 from matchengine import sync
 from matchengine.client.exchange import BUY, DAY, FOK, IOC, SELL
 from matchengine.errors import NoLeaderError, RefusedError
+from matchengine.service import order_endings
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -166,6 +168,30 @@ async def test_a_guard_outlasts_a_call_that_fails(trading, monkeypatch, caplog):
         async with client.cancel_on_disconnect(0.003):
             await again.wait()
     assert caplog.messages == ["the orders of account 1 may be cancelled soon: no leader"]
+
+
+async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exchange_node, monkeypatch):
+    looks = asyncio.Queue()
+
+    async def look(_):
+        looks.put_nowait(turn := asyncio.Event())
+        await turn.wait()
+
+    monkeypatch.setattr(order_endings, "next_look", look)
+    async with trading() as (client, _):
+        end = time.time_ns() + 10**12
+        await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1, expire_time=end)
+        exchange_node.lead(False)
+        (await looks.get()).set()
+        await asyncio.sleep(0)
+        assert looks.empty()
+        exchange_node.lead(True)
+        index = exchange_node.applied
+        monkeypatch.setattr(order_endings, "time", SimpleNamespace(time_ns=lambda: end))
+        (await looks.get()).set()
+        await looks.get()
+        # A session is opened, sends the empty batch, and is closed.
+        assert exchange_node.applied == index + 3
 
 
 async def test_orders_stay_when_their_client_ends_without_an_error(trading, exchange_node):

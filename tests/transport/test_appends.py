@@ -57,25 +57,51 @@ class Peer:
         self.cancelled = True
 
 
+class Result:
+    """Sends a request; ``done`` has the time of its answer."""
+
+    def __init__(self, appender, clock):
+        self.done = asyncio.get_running_loop().create_future()
+        self._clock = clock
+        appender.send(Pending(AppendEntries(1), self, clock.now))
+
+    def answered(self, _response):
+        self.done.set_result(self._clock.now)
+
+    def unanswered(self, *, too_old=False):
+        self.done.set_result("unanswered")
+
+
+async def streaming(peer, clock):
+    """An appender whose first request has been answered."""
+    reachability = Reachability("n2", "n2:1", DEADLINE_S, clock.time)
+    appender = Appender(peer, make_header("n1", "n1:1"), lambda _, message: message, reachability, DEADLINE_S, clock)
+    await Result(appender, clock).done
+    return appender
+
+
+async def test_a_quiet_stream_has_a_timer_only_while_a_request_waits():
+    clock, peer = Clock(), Peer()
+    appender = await streaming(peer, clock)
+    for now, keeps_timer in ((0.04, True), (0.44, False)):
+        clock.turn(now)
+        result = Result(appender, clock)
+        await peer.requests.get()
+        peer.answers.put_nowait(AppendEntriesResponse(1, 0, True))
+        await result.done
+        assert (clock.timer is not None) is keeps_timer
+    Result(appender, clock)
+    await peer.requests.get()
+    clock.turn(11)
+    assert peer.cancelled
+    await appender.close()
+
+
 async def test_a_stream_ends_when_answers_stop_not_when_many_requests_take_long():
     """Otherwise a follower on a slow connection gets the same megabytes again and again."""
     clock, peer = Clock(), Peer()
-    reachability = Reachability("n2", "n2:1", DEADLINE_S, clock.time)
-    appender = Appender(peer, make_header("n1", "n1:1"), lambda _, message: message, reachability, DEADLINE_S, clock)
-
-    class Result:
-        def __init__(self):
-            self.done = asyncio.get_running_loop().create_future()
-            appender.send(Pending(AppendEntries(1), self, clock.now))
-
-        def answered(self, _response):
-            self.done.set_result(clock.now)
-
-        def unanswered(self, *, too_old=False):
-            self.done.set_result("unanswered")
-
-    await Result().done
-    results = [Result() for _ in range(4)]
+    appender = await streaming(peer, clock)
+    results = [Result(appender, clock) for _ in range(4)]
     for _ in results:
         await peer.requests.get()
     for result, now in zip(results[:3], (9, 18, 27), strict=True):

@@ -6,7 +6,7 @@ import asyncio
 import os
 import socket
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import grpc
 import msgspec
@@ -182,6 +182,33 @@ async def test_heartbeats_share_one_call(world):
         for _ in range(10):
             assert (await w.send(peer, AppendEntries(1))).success
     assert connections.pipelines == 1
+
+
+async def pass_on(reader, writer, passed):
+    with closing(writer), suppress(OSError):
+        while data := await reader.read(4096):
+            passed += data
+            writer.write(data)
+
+
+async def test_heartbeats_cause_no_pings_of_their_sender(world):
+    """Each would wake several threads of an idle leader."""
+    sent, relayed = bytearray(), asyncio.Event()
+
+    async def relay(reader, writer):
+        answers, onward = await asyncio.open_connection(*peer.address.split(":"))
+        await asyncio.gather(pass_on(reader, onward, sent), pass_on(answers, writer, bytearray()))
+        relayed.set()
+
+    async with await asyncio.start_server(relay, "127.0.0.1", 0) as between:
+        async with world() as w:
+            peer = await w.serve(accept)
+            at_relay = Server(peer.id, f"127.0.0.1:{between.sockets[0].getsockname()[1]}")
+            for _ in range(10):
+                assert (await w.send(at_relay, AppendEntries(1))).success
+        await relayed.wait()
+    # The header of a frame of HTTP/2: 8 bytes, PING, no ACK, stream 0.
+    assert b"\0\0\x08\x06\0\0\0\0\0" not in sent
 
 
 async def test_outcomes_never_come_from_inside_send(world):

@@ -10,7 +10,6 @@ nothing, and for a moment after it has had most of too many.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import resource
 import time
@@ -22,6 +21,7 @@ from typing import Final
 
 from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
 from matchengine.runtime.held_hosts import HeldHosts
+from matchengine.runtime.looks import next_look
 
 logger = logging.getLogger(__name__)
 
@@ -113,10 +113,10 @@ class ConnectionLimit:
         """Wait for the next look; returns True, perhaps earlier, if there are ``count`` more descriptors."""
         began, worked, lowest = time.monotonic(), time.process_time(), self._accepted.next_handle()
         while True:
-            await asyncio.sleep(min(_GLANCE_S, _LOOK_S) if self._is_at_work else _LOOK_S)
+            await next_look(min(_GLANCE_S, _LOOK_S) if self._is_at_work else _LOOK_S)
             handle, passed_s = self._accepted.next_handle(), time.monotonic() - began
             lowest = min(lowest, handle)
-            if handle >= lowest + count or passed_s >= _LOOK_S:
+            if handle >= lowest + count or passed_s >= _LOOK_S or not self._is_at_work:
                 self._is_at_work = time.process_time() - worked > _AT_WORK * passed_s
                 return handle >= lowest + count
 

@@ -4,9 +4,9 @@ One thread of gRPC reads all connections, and it stays with one that always has 
 flow control bounds them.  Other frames of HTTP/2 can, such as settings: while a client floods a node with them, all
 others wait.
 
-The watch has gRPC's thread answer a small question every now and then.  If the thread works instead of answering, the
-only connection that is being read is the one to end.  So is one that gives up its calls all the time.  A host that
-floods the node a second time gets no new connections for a while.
+While gRPC's thread has work, the watch has it answer a small question every now and then.  If the thread works instead
+of answering, the only connection that is being read is the one to end.  So is one that gives up its calls all the time.
+A host that floods the node a second time gets no new connections for a while.
 
 Rules of this file.  Large requests keep the thread busy as well, but not for long: flow control bounds what it reads
 before it hands them over.  A connection is ended only after several times that, so a peer can send a snapshot, and a
@@ -26,6 +26,7 @@ import grpc
 
 from matchengine.runtime.accepted_connections import AcceptedConnections, OpenConnection
 from matchengine.runtime.held_hosts import HeldHosts
+from matchengine.runtime.looks import next_look
 
 logger = logging.getLogger(__name__)
 
@@ -33,6 +34,9 @@ logger = logging.getLogger(__name__)
 _LOOK_S: Final = 0.5
 _ALARMED_LOOK_S: Final = 0.01
 _ALARM_S: Final = 20.0
+#: A thread that has taken less processor time between two looks is not flooded, in seconds.  It is not asked, because
+#: a question wakes four threads.
+_IDLE_S: Final = 0.002
 #: A host is held for less than that, so it is held again at its next flood.
 _HOLD_S: Final = 10.0
 #: Processor time that the thread may take before it answers, in seconds.  Large requests over TLS took up to 0.054.
@@ -65,7 +69,7 @@ class FloodWatch:
                 finally:
                     answer.cancel()
                 self._alarms = {host: until for host, until in self._alarms.items() if until > time.monotonic()}
-                await asyncio.sleep(_ALARMED_LOOK_S if self._alarms else _LOOK_S)
+                await (asyncio.sleep(_ALARMED_LOOK_S) if self._alarms else _wait_for_work())
 
     async def end_reported(self, next_flood: Callable[[], Awaitable[str]]) -> None:
         """End each connection that ``next_flood()`` names, until this is cancelled."""
@@ -109,6 +113,15 @@ def most_read(before: list[OpenConnection], after: list[OpenConnection]) -> Open
     read = {each: each.received - each.unread - earlier.get((each.handle, each.peer), 0) for each in after}
     most = max(read, key=read.__getitem__, default=None)
     return most if most is not None and read[most] > 0 else None
+
+
+async def _wait_for_work() -> None:
+    """Return at the first look before which gRPC's thread was not idle."""
+    while True:
+        before_s = _worked_s()
+        await next_look(_LOOK_S)
+        if _worked_s() - before_s >= _IDLE_S:
+            return
 
 
 def _worked_s() -> float:

@@ -18,12 +18,13 @@ import os
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable
 from operator import attrgetter, itemgetter
-from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
+
+from matchengine.runtime.looks import next_look
 
 logger = logging.getLogger(__name__)
 
-_STATM: Final = Path("/proc/self/statm")
+_STATM: Final = "/proc/self/statm"
 #: The next look comes before clients can have filled the rest at this rate, in bytes a second.
 _FASTEST: Final = 2 * 2**30
 _SHORTEST_S: Final = 0.02
@@ -51,7 +52,9 @@ FindHolders: TypeAlias = Callable[[], Awaitable[Iterable[Holder]]]
 def resident_bytes() -> int:
     """Resident memory of this process; 0 where the system does not report it."""
     try:
-        pages = int(_STATM.read_text().split()[1])
+        # Without a buffer and a decoder, which would take most of the time.
+        with open(_STATM, "rb", buffering=0) as file:
+            pages = int(file.read(256).split()[1])
     except OSError:
         return 0
     return pages * os.sysconf("SC_PAGESIZE")
@@ -91,7 +94,7 @@ class MemoryWatch:
             self._bound = max(self._most, min(self._bound, used + self._margin))
             if used > self._bound:
                 await self._make_room(used)
-            await asyncio.sleep(min(max((self._bound - used) / _FASTEST, _SHORTEST_S), _LONGEST_S))
+            await next_look(min(max((self._bound - used) / _FASTEST, _SHORTEST_S), _LONGEST_S))
 
     async def _make_room(self, used: int) -> None:
         """Return what is free to the system, and end more and more connections while that is not enough.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from matchengine.edge.session_requests import SessionRequests
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
+from matchengine.runtime.looks import next_look
 from matchengine.service.node_exchange import engine_of
 from matchengine.service.sessions import draw_session_id, sessions_of
 from matchengine.sessions import SessionStatus
@@ -25,8 +26,13 @@ _NOTHING: Final = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
 async def end_orders(node: RaftNode) -> None:
     """While this node leads, write an empty batch whenever an order should have ended; until cancelled."""
     engine, requests = engine_of(node), SessionRequests(node, sessions_of(node))
+    changed = asyncio.Event()
+    node.on_leadership(lambda _: changed.set())
     while True:
-        await asyncio.sleep(_INTERVAL_S)
+        while not node.is_leader:
+            changed.clear()
+            await changed.wait()
+        await next_look(_INTERVAL_S)
         if not (node.is_leader and node.machine_is_readable and 0 < engine.next_end() <= time.time_ns()):
             continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again

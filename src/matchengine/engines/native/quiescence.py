@@ -114,6 +114,8 @@ class Quiescence:
             for call in calls:
                 if await call.read() is grpc.aio.EOF:
                     return
+            # A read sends a heartbeat to all voters at once.  The later ones are then due together, in one wake-up.
+            self._replica.read_index(lambda _: None)
             with self._slow_ticks():
                 await ended.wait()
 
