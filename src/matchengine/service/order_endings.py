@@ -29,11 +29,12 @@ async def end_orders(node: RaftNode) -> None:
     changed = asyncio.Event()
     node.on_leadership(lambda _: changed.set())
     while True:
-        while not node.is_leader:
+        await next_look(_INTERVAL_S)
+        if not node.is_leader:
             changed.clear()
             await changed.wait()
-        await next_look(_INTERVAL_S)
-        if not (node.is_leader and node.machine_is_readable and 0 < engine.next_end() <= time.time_ns()):
+            continue
+        if not (node.machine_is_readable and 0 < engine.next_end() <= time.time_ns()):
             continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
             opened = await requests.open("matchengine order endings", draw_session_id)
