@@ -4,6 +4,7 @@ import asyncio
 import errno
 import io
 import random
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
@@ -184,6 +185,31 @@ def test_rows_with_other_columns_begin_a_new_file():
     ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 3).drop_columns(["taker"]), 5)
     ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 6), 10)
     assert found(fs) == {"2026-09-25-001.parquet": [1, 2, 3], "2026-09-25-002.parquet": [4, 5, 6]}
+
+
+def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
+    finer = trade_table([pb.Trade(trade_id=61, price="1.255", quantity="1", exchange_time=2 * MIDNIGHT_NS)])
+    for step in count(1):
+        fs, calls = SimulatedFileSystem(), count(1)
+        ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, TRADES), 100)
+
+        def crash(_operation, _path, calls=calls, step=step):
+            if next(calls) >= step:
+                raise PowerLoss
+
+        fs.fault = crash
+        with suppress(PowerLoss):
+            ArchiveFiles(fs, FOLDER, "trade_id").add(finer, 105)
+            break
+        fs.fault = lambda _operation, _path: None
+        fs.lose_power(random.Random(step))
+        files = ArchiveFiles(fs, FOLDER, "trade_id")
+        assert files.span.sequence in (100, 105)
+        files.add(finer, 105)
+        assert ids(fs) == [*range(1, TRADES + 2)]
+        schemas = [pq.read_schema(io.BytesIO(fs.peek(FOLDER / name))) for name in found(fs)]
+        assert [schema.field("price").type.scale for schema in schemas] == [3, 3, 3]
+    assert step > 20
 
 
 class EndedFeed(RecordedFeed):

@@ -2,7 +2,8 @@
 
 Rules of this file.  Each file says where its rows begin and end in the feed.  It is replaced as a whole, so a crash
 leaves the old file or the new one, and the newest file tells where the feed goes on.  Rows have rising ids; those that
-are in a file already are not written again.
+are in a file already are not written again.  A column has the same decimal places in all files, because programs that
+read a whole folder take its type from the first one.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
-from matchengine.data.tables import joined
+from matchengine.data.tables import joined, widened
 from matchengine.errors import CorruptionError
 from matchengine.storage.files import TEMPORARY_SUFFIX, FileSystem, make_directory, publish, read_file, replace_file
 
@@ -61,11 +62,10 @@ class ArchiveFiles:
         for name in fs.listdir(folder):
             if _UNFINISHED.fullmatch(name):
                 fs.unlink(folder / name)
-        found = [match for name in fs.listdir(folder) if (match := _NAME.fullmatch(name))]
-        if found:
-            newest = max(found, key=lambda match: (match[1], int(match[2])))
+        if found := self._names():
+            newest = found[-1]
             self._day, self._number, self.path = newest[1], int(newest[2]), folder / newest[0]
-            rows = self._read()
+            rows = self._read(self.path)
             self._rows, self.span = rows.num_rows, _span_of(self.path, rows)
 
     def add(self, rows: pa.Table, sequence: int) -> int:
@@ -77,7 +77,9 @@ class ArchiveFiles:
             self._append(day, part, sequence if day == days[-1][0] else self.span.sequence)
         if not days and self.path is not None and sequence > self.span.sequence and not self._is_behind_gap:
             # Nodes forget the past, so the files have to follow the feed also when it has no rows.
-            self._write(self.path, self._read(), ArchivedSpan(self.span.after, sequence, self.span.last_id))
+            span = ArchivedSpan(self.span.after, sequence, self.span.last_id)
+            self._write(self.path, self._read(self.path), span)
+            self.span = span
         return int(new.num_rows)
 
     def skip(self, sequence: int) -> None:
@@ -88,36 +90,52 @@ class ArchiveFiles:
     def _append(self, day: str, rows: pa.Table, sequence: int) -> None:
         last_id = rows[self._row_id][-1].as_py()
         has_room = self._rows + rows.num_rows <= self._most_rows
+        known = rows.slice(0, 0) if self.path is None else self._read(self.path)
+        rows = widened(rows, known.schema)
+        if widened(known, rows.schema).schema != known.schema:
+            self._widen_files(rows.schema)
         if (
             self.path is not None
             and day == self._day
             and has_room
             and not self._is_behind_gap
             # Another version of this program may have had other columns.
-            and (known := self._read()).column_names == rows.column_names
+            and known.column_names == rows.column_names
         ):
             path, after, rows = self.path, self.span.after, joined([known, rows])
         else:
             self._number = self._number + 1 if day == self._day else 1
             path, after = self._folder / f"{day}-{self._number:03}.parquet", self.span.sequence
-        self._write(path, rows, ArchivedSpan(after, sequence, last_id))
+        span = ArchivedSpan(after, sequence, last_id)
+        self._write(path, rows, span)
+        self.span = span
         self.path, self._day, self._rows, self._is_behind_gap = path, day, rows.num_rows, False
+
+    def _widen_files(self, schema: pa.Schema) -> None:
+        """The newest file comes last, so that it tells after a crash that this has to be done again."""
+        for name in self._names():
+            path = self._folder / name[0]
+            rows = self._read(path)
+            self._write(path, widened(rows, schema), _span_of(path, rows))
+
+    def _names(self) -> list[re.Match[str]]:
+        """Those of all files, the oldest first."""
+        found = (match for name in self._fs.listdir(self._folder) if (match := _NAME.fullmatch(name)))
+        return sorted(found, key=lambda match: (match[1], int(match[2])))
 
     def _write(self, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
         sink = pa.BufferOutputStream()
         pq.write_table(rows.replace_schema_metadata({_KEY: msgspec.json.encode(span)}), sink, compression="zstd")
-        # Programs that read the whole folder pass over names with a point at the beginning.
+        # pandas and Arrow pass over names with a point at the beginning.
         hidden = path.with_name(f".{path.name}")
         replace_file(self._fs, hidden, sink.getvalue().to_pybytes())
         publish(self._fs, hidden, path)
-        self.span = span
 
-    def _read(self) -> pa.Table:
-        assert self.path is not None
+    def _read(self, path: Path) -> pa.Table:
         try:
-            return pq.read_table(pa.BufferReader(read_file(self._fs, self.path, _MOST_BYTES)), use_threads=False)
+            return pq.read_table(pa.BufferReader(read_file(self._fs, path, _MOST_BYTES)), use_threads=False)
         except pa.ArrowInvalid as error:
-            raise CorruptionError(f"{self.path}: this is not a complete Parquet file: {error}") from error
+            raise CorruptionError(f"{path}: this is not a complete Parquet file: {error}") from error
 
 
 def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:

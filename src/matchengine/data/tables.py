@@ -7,6 +7,7 @@ field without a value, such as the price of a market order, is null.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import reduce
 from typing import Final
 
 import pyarrow as pa
@@ -102,12 +103,21 @@ def order_table(response: pb.BookByOrderResponse) -> pa.Table:
 
 def joined(tables: Sequence[pa.Table]) -> pa.Table:
     """All rows.  Decimals get the places of the table with the most, because a tick size may have changed."""
-    schema = tables[0].schema
-    for place, field in enumerate(schema):
-        if pa.types.is_decimal(field.type):
-            scale = max(table.schema.field(place).type.scale for table in tables)
-            schema = schema.set(place, field.with_type(pa.decimal128(DIGITS, scale)))
+    schema = reduce(_wider, (table.schema for table in tables))
     return pa.concat_tables([table.cast(schema) for table in tables])
+
+
+def widened(table: pa.Table, other: pa.Schema) -> pa.Table:
+    """The table with at least as many decimal places as the columns of the same names have in ``other``."""
+    return table.cast(_wider(table.schema, other))
+
+
+def _wider(schema: pa.Schema, other: pa.Schema) -> pa.Schema:
+    for place, field in enumerate(schema):
+        if pa.types.is_decimal(field.type) and field.name in other.names:
+            scale = max(field.type.scale, other.field(field.name).type.scale)
+            schema = schema.set(place, field.with_type(pa.decimal128(DIGITS, scale)))
+    return schema
 
 
 def decimals(texts: Sequence[str | None]) -> pa.Array:
