@@ -24,6 +24,11 @@ HAS_COLOUR = """([plot, name]) => {
   return data.some((_, at) => at % 4 === 0 && wanted.every((value, part) => Math.abs(data[at + part] - value) < 4));
 }"""
 
+RUNS_INLINE_SCRIPTS = """() => {
+  document.head.append(Object.assign(document.createElement("script"), { textContent: "window.hasRun = true" }));
+  return "hasRun" in window;
+}"""
+
 
 def chromium():
     """The browser's path; without one, the test is skipped, or fails where there has to be one."""
@@ -126,9 +131,10 @@ async def use(folder, path):
         await has(page, "#bids tr", "99.00")
         await buy_at_market(page, client)
         await has(page, "#nodes tr", "does not answer")
-        await page.locator("#leaders li").nth(1).wait_for()
+        await page.locator("#leaders li", has_text=" since ").nth(1).wait_for()
         await has(page, "#nodes tr", "✓")
         assert await page.locator("#cluster-panel").evaluate("panel => panel.scrollWidth") == 390
+        assert await page.locator("#nodes td", has_text="MiB").first.is_visible()
         assert errors == []
 
         gateway.kill()
@@ -139,6 +145,7 @@ async def use(folder, path):
         await client.new_order("ACME", BUY, "3", "98.00", cl_ord_id=4)
         await has(page, "#bids tr", "98.00")
         assert [error for error in errors if "ERR_" not in error] == []
+        assert await page.evaluate(RUNS_INLINE_SCRIPTS) is False
 
 
 @pytest.mark.timeout(300)

@@ -37,6 +37,13 @@ def test_a_printed_key_is_in_the_file(tmp_path, capsys):
     assert (kept.account, kept.key, kept.secret) == (printed["account"], printed["apiKey"], printed["secret"])
 
 
+def test_the_file_of_a_key_is_told(tmp_path, capsys, monkeypatch):
+    """A gateway that was started in another folder does not know the key."""
+    monkeypatch.chdir(tmp_path)
+    assert main(["access", "key", "7"]) == Exit.OK
+    assert str(tmp_path / "web-keys.json") in capsys.readouterr().out
+
+
 def test_only_the_named_key_is_revoked(tmp_path, capsys):
     path = tmp_path / "keys"
     revoked, kept = issue_key(path, 7), issue_key(path, 7)

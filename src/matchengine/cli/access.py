@@ -84,7 +84,7 @@ def key(
     if json:
         print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret}))
     else:
-        print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}")
+        print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}\nfile     {keys.absolute()}")
     return Exit.OK
 
 

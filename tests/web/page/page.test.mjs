@@ -77,6 +77,15 @@ test("a connection whose network is gone is replaced", async (context) => {
 
 const account = new Account(market);
 
+test("a key that is refused is told with what is wrong", async () => {
+  for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /folder in which the gateway/]]) {
+    account.use("key", "secret");
+    await answer("time", { serverTime: 1 });
+    await answer("account", { code, msg: "Invalid" }, 401);
+    assert.match(byId("answer").textContent, advice);
+  }
+});
+
 test("the events of an account are asked for signs of life", async (context) => {
   const pass = clockOf(context);
   account.use("key", "secret");

@@ -10,6 +10,11 @@ const PAUSE_MS = 150;
 const RETRY_MS = 2000;
 /** The gateway has sent an order, and does not know what has become of it. */
 const UNKNOWN_OUTCOME = -1007;
+/** What a visitor has to do about errors whose texts are those of Binance. */
+const ADVICE = new Map([
+  [-1022, "The secret does not belong to this key."],
+  [-2015, "The gateway does not know this key. Make it in the folder in which the gateway was started."],
+]);
 const HAS_PRICE = new Set(["LIMIT", "LIMIT_MAKER", "STOP_LOSS_LIMIT"]);
 const HAS_STOP = new Set(["STOP_LOSS", "STOP_LOSS_LIMIT"]);
 const HAS_TIME_IN_FORCE = new Set(["LIMIT", "STOP_LOSS_LIMIT"]);
@@ -77,7 +82,7 @@ export class Account {
       byId("answer").textContent = await action();
     } catch (error) {
       if (!(error instanceof RequestError || error instanceof SilenceError)) throw error;
-      byId("answer").textContent = error.message;
+      byId("answer").textContent = ADVICE.get(error.code) ?? error.message;
     }
   }
 

@@ -52,7 +52,7 @@ function node({ id, address, role, term, lag, syncMicroseconds, residentBytes, s
 
 function term({ id, term, since }, until) {
   const item = document.createElement("li");
-  item.textContent = id;
+  item.textContent = `${id} since ${timeOf(since)}`;
   item.title = `term ${term}, since ${timeOf(since)}`;
   // The logarithm keeps short terms visible beside long ones.
   item.style.setProperty("--part", Math.log(2 + (until - since) / 1000));
