@@ -31,6 +31,8 @@ RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
 KERNEL := src/matchengine/exchange/kernel
 COMPILED := $(VENV)/.compiled
+# The demonstrations send so few orders that they need not wait for the compiler.  A compiled kernel has to be current.
+DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))
 PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-constraint constraints.txt
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
 PROTOC = $(BIN)/python -m grpc_tools.protoc -I proto
@@ -40,10 +42,10 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus web-clients notebook-packages notebook screenshot bench wheel install clean
+.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus web-clients notebook-packages notebook screenshot bench wheel install clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(COMPILED) ## Build .venv with the versions in constraints.txt
 
@@ -80,12 +82,18 @@ $(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py $(KERNEL)/*.pyx $(KERNE
 	fi
 	@touch $@
 
-# The demonstration sends so few orders that it need not wait for the compiler.  A compiled kernel has to be current.
-demo: $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE)) ## Run three nodes under a stream of orders, and kill the leader half-way
+demo: $(DEMO_READY) ## Run three nodes under a stream of orders, and kill the leader half-way
 	$(BIN)/matchengine demo
 
-demo-web: $(COMPILED) ## Open a market with simulated traders and a page, until Ctrl-C; WEB=127.0.0.1:8080
+demo-web: $(DEMO_READY) ## Open a market with simulated traders and a page, until Ctrl-C; WEB=127.0.0.1:8080
 	$(BIN)/matchengine demo --web $(WEB)
+
+# Jupyter refuses to run as root, which is the only user of many containers.
+demo-notebook: $(DEMO_READY) ## Open docs/notebook.ipynb in JupyterLab, until Ctrl-C
+	@echo "make: installing JupyterLab into $(VENV) ..."
+	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt \
+		--no-compile --no-build-isolation -e ".[notebook]"
+	$(BIN)/jupyter lab --allow-root docs/notebook.ipynb
 
 docs: $(COMPILED) ## Build the documentation site in build/docs, with references of commands, settings and Python names
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group docs
@@ -166,7 +174,7 @@ prometheus: ## Unpack Debian's Prometheus into build/prometheus, with which the 
 web-clients: $(STAMP) ## Install the packages with which the tests use the web gateway as its users do
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group web-clients
 
-notebook-packages: $(STAMP) ## Install the packages with which the tests run docs/notebook.ipynb
+notebook-packages: $(STAMP) ## Install the packages with which the tests run docs/notebook.ipynb and make frames
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group notebook
 
 notebook: $(COMPILED) notebook-packages ## Run docs/notebook.ipynb again, and keep what it shows

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 import nbformat
@@ -15,7 +14,6 @@ NOTEBOOK = ROOT / "docs" / "notebook.ipynb"
 
 def executed(text: str, folder: Path) -> nbformat.NotebookNode:
     """The notebook with its outputs, run in a folder; CellExecutionError if a cell fails."""
-    os.environ["PATH"] = os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"]))
     os.environ["PYTHONPATH"] = str(ROOT / "src")
     notebook = nbformat.reads(text, as_version=4)
     settings = {"timeout": 300, "record_timing": False, "coalesce_streams": True}

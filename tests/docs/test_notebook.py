@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import os
 import runpy
 from pathlib import Path
 
 import pytest
+
+from missing import require_notebook_packages
 
 NOTEBOOK = Path(__file__).resolve().parents[2] / "docs" / "notebook.ipynb"
 #: The market is open for 15 seconds in the notebook, and for 2 here.
@@ -18,14 +19,9 @@ LONG, SHORT = "--seconds 15", "--seconds 2"
 @pytest.mark.integration
 def test_the_notebook_runs(tmp_path, monkeypatch):
     """Its assertion compares the fills with the orders that were sent while the leader was killed."""
-    missing = [name for name in ("ipykernel", "matplotlib", "nbclient", "pandas") if not importlib.util.find_spec(name)]
-    if missing:
-        reason = f"the package {missing[0]} is not installed: make notebook-packages installs it"
-        if os.environ.get("MATCHENGINE_REQUIRE_NOTEBOOK") == "1":
-            pytest.fail(reason)
-        pytest.skip(reason)
-    for name in ("PATH", "PYTHONPATH"):
-        monkeypatch.setenv(name, os.environ.get(name, ""))  # which running it changes
+    require_notebook_packages("ipykernel", "matplotlib", "nbclient", "pandas")
+    monkeypatch.setenv("PATH", os.defpath)  # Jupyter may be started without activating its environment
+    monkeypatch.setenv("PYTHONPATH", "")  # which running it changes
     text = NOTEBOOK.read_text()
     assert LONG in text
     run = runpy.run_path(str(Path(__file__).with_name("run_notebook.py")))["executed"]

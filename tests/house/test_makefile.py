@@ -25,6 +25,7 @@ SOURCE, MODULE = f"{KERNEL}/kernel.py", f"{KERNEL}/kernel.so"
         ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_path.pyx"), True),
         ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_state.pxd"), True),
         ("demo", INSTALLED[:1], False),
+        ("demo-web", INSTALLED[:1], False),
         ("demo", (*INSTALLED, MODULE, SOURCE), True),
     ],
 )
