@@ -18,7 +18,9 @@ from hypothesis import settings
 import grpc_settings  # noqa: F401 - before any import of grpc
 from fork_server import ForkingPopen
 from go_programs import GoPrograms
+from matchengine.chaos.sandbox import what_is_missing
 from matchengine.kernel_build import is_stale
+from missing import skip_unless_required
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -122,3 +124,10 @@ def go_programs() -> GoPrograms:
     programs = GoPrograms()
     programs["go"]  # what the tests of the engine look for in the folder
     return programs
+
+
+@pytest.fixture(scope="session")
+def namespaces() -> None:
+    """Network namespaces; without them a test is skipped, or fails where they are required."""
+    if missing := what_is_missing():
+        skip_unless_required("MATCHENGINE_REQUIRE_NETNS", missing)

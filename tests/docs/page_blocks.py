@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from textwrap import dedent
 
@@ -34,6 +34,14 @@ class Block:
     is_example: bool
     mark: str
 
+    def changed(self, changes: dict[str, str]) -> Block:
+        """The block with other words in the place of some that it has, such as a shorter time."""
+        text = self.text
+        for shown, real in changes.items():
+            assert shown in text, f"{self.page}:{self.line} does not have {shown!r}"
+            text = text.replace(shown, real)
+        return replace(self, text=text)
+
 
 def blocks_of(page: Path) -> list[Block]:
     """The blocks of a page in their order."""
@@ -50,3 +58,11 @@ def blocks_of(page: Path) -> list[Block]:
         )
         for found in BLOCK.finditer(source)
     ]
+
+
+def run_by(test_file: str, page: str) -> list[Block]:
+    """The blocks of a page whose mark names this file of tests."""
+    mark = f"run by {Path(test_file).resolve().relative_to(ROOT)}"
+    found = [block for block in blocks_of(ROOT / page) if block.mark == mark]
+    assert found, f"{page} has no block that is {mark}"
+    return found

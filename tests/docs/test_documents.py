@@ -45,9 +45,21 @@ def test_blocks_that_are_not_run_have_a_reason():
     blocks = [block for page in PAGES for block in blocks_of(page)]
     marks = [block.mark for block in blocks if block.mark]
     assert [mark for mark in marks if not mark.startswith(("not run: ", "run by "))] == []
-    assert [mark for mark in marks if mark.startswith("run by ") and not (ROOT / mark.split()[2]).exists()] == []
     unlabelled = [block for block in blocks if not block.language and re.match("make |matchengine ", block.text)]
     assert unlabelled == []
+
+
+def test_the_file_that_a_mark_names_reads_the_blocks_of_that_page():
+    for block in (block for page in PAGES for block in blocks_of(page) if block.mark.startswith("run by ")):
+        assert f'run_by(__file__, "{block.page}")' in (ROOT / block.mark.split()[2]).read_text(), block
+
+
+def test_the_examples_of_style_are_in_the_source():
+    for block in blocks_of(ROOT / "docs" / "style.md"):
+        if block.language == "python":
+            source = (ROOT / block.mark.split()[-1]).read_text()
+            shown = block.text.strip().removesuffix('"""')
+            assert " ".join(shown.split()) in " ".join(source.split())
 
 
 def anchors(page):

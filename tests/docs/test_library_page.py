@@ -14,8 +14,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.docs.page_blocks import run_by
 
 import matchengine
+from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -105,9 +107,23 @@ def test_a_program_prints_what_the_page_says(output, name):
 
 
 @pytest.mark.usefixtures("_cluster")
-def test_clients_of_the_three_nodes_print_what_the_page_says(output):
+def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_replaced(output, start, folder):
     for name in ("use.py", "script.py"):
         assert output(name) == FILES[name][1]
+    (fourth,) = free_addresses(1)
+    source = (folder / "node.py").read_text()
+    first, second, _ = re.findall(r"[\d.]+:\d+", source)
+    (folder / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
+    (block,) = run_by(__file__, "docs/library.md")
+    lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
+    with start("fourth.py", "d") as node:
+        try:
+            for line in lines:
+                done = run_here(*line.split()[1:])
+                assert done.code == 0, done.out + done.err
+        finally:
+            node.kill()
+    assert re.findall(r"^(\w) +127", done.out, re.MULTILINE) == ["b", "c", "d"]
 
 
 def test_nodes_accept_the_addresses_of_the_page(tmp_path, monkeypatch):

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from page_session import PageSession
 
 from command_line import Finished, run_here
 from matchengine.cluster.processes import free_addresses
@@ -98,6 +99,23 @@ def start_node(tmp_path):
     for node in running:
         node.process.kill()
         node.process.wait()
+
+
+@pytest.fixture
+def run_blocks(tmp_path):
+    """Runs blocks of a page to their end, in a new folder.  What they start ends with the test."""
+    running = []
+
+    def start(blocks, addresses=None, last=""):
+        folder = tmp_path / f"{Path(blocks[0].page).stem}-{blocks[0].line}"
+        folder.mkdir()
+        running.append(PageSession(blocks, folder, addresses or {}, last))
+        running[-1].check()
+        return running[-1]
+
+    yield start
+    for session in reversed(running):
+        session.end()
 
 
 @pytest.fixture

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import subprocess
-from pathlib import Path
 
 import pytest
+from tests.docs.page_blocks import run_by
 from tests.integration.conftest import COMMAND, ENVIRONMENT
 
 from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
@@ -17,8 +16,6 @@ from matchengine.errors import SessionClosedError
 from matchengine.fix.reports import exec_id
 
 pytestmark = pytest.mark.integration
-
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "operations.md"
 
 
 @pytest.fixture
@@ -43,17 +40,10 @@ def shell(tmp_path):
     return run
 
 
-def scripts():
-    """The nightly backup and the drill."""
-    section = PAGE.read_text().partition("\n## Backups\n")[2].partition("\n## ")[0]
-    nightly, drill = re.findall(r"^```bash\n(.*?)^```", section, re.DOTALL | re.MULTILINE)
-    return nightly, drill
-
-
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0
-    nightly, drill = scripts()
+    nightly, drill = (block.text for block in run_by(__file__, "docs/operations.md"))
     shell(nightly, {"127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053": node.address})
     (address,) = free_addresses(1)
     assert "ACME" in shell(f"export MATCHENGINE_TLS=certs/root\n{drill}", {"127.0.0.1:50099": address})

@@ -5,15 +5,18 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import urllib.request
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+from tests.docs.page_blocks import ROOT, blocks_of
 from tests.integration.conftest import COMMAND, ENVIRONMENT, until
 
 from matchengine.cluster.processes import free_addresses
+from matchengine.web.keys import read_keys
 
 pytestmark = pytest.mark.integration
 
@@ -49,12 +52,12 @@ def run(tmp_path):
 
     with (tmp_path / "log").open("ab") as log, ExitStack() as running:
 
-        def start(command, **environment):
+        def start(command, folder="certs", **environment):
             words = [local(word) for word in command]
             arguments = ["sh", "-ec", *words] if len(words) == 1 else [str(program), *words]
             process = subprocess.Popen(
                 arguments,
-                cwd=tmp_path / "certs",
+                cwd=tmp_path / folder,
                 env={**ENVIRONMENT, "PATH": f"{program.parent}:{os.environ['PATH']}", **environment},
                 stderr=log,
             )
@@ -120,3 +123,21 @@ def test_the_services_come_up_and_there_is_a_market(run):
             return [each["baseAsset"] for each in json.load(page)["symbols"]]
 
     assert until(market, "the gateway knows the instruments") == ["ACME"]
+    _, status, make_key = shown_commands()
+    assert run(status.partition(" exec node1 matchengine ")[2].split()).wait() == 0
+    assert run(make_key.partition(" exec web matchengine ")[2].split(), folder="data").wait() == 0
+    (key,) = read_keys(Path(run.local(found["web"][-1])))
+    assert key.account == 7
+
+
+def shown_commands():
+    """Those of docs/operations.md for Docker."""
+    return [block.text for block in blocks_of(ROOT / "docs" / "operations.md") if block.text.startswith("docker ")]
+
+
+def test_docker_compose_takes_the_file():
+    if not shutil.which("docker") or subprocess.run(["docker", "compose"], capture_output=True, check=False).returncode:
+        pytest.skip("Docker Compose is not installed")
+    *command, up = shown_commands()[0].split()
+    done = subprocess.run([*command, "config", "--quiet"], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (up, done.returncode, done.stderr) == ("up", 0, "")

@@ -8,6 +8,7 @@ from asyncio.subprocess import PIPE
 
 import pytest
 from fix_gateway import leader_of, run
+from tests.docs.page_blocks import run_by
 
 from go_programs import module_folder
 from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
@@ -19,22 +20,13 @@ PATIENCE_S = 120
 #: What a client sends before its gateway is killed, and after that.
 BEFORE, AFTER = 200, 100
 ORDERS = BEFORE + AFTER
-SETTINGS = """
+#: What the test needs beside the settings in docs/fix.md.
+MORE_SETTINGS = """
 [DEFAULT]
-ConnectionType=initiator
-NonStopSession=Y
 ReconnectInterval=1
-HeartBtInt=30
 DataDictionary={dictionary}
-FileStorePath={folder}/store
 FileStoreSync=N
 FileLogPath={folder}/log
-[SESSION]
-BeginString=FIX.4.4
-SenderCompID=ALICE
-TargetCompID=MATCHENGINE
-SocketConnectHost={host}
-SocketConnectPort={port}
 SocketConnectHost1={host_1}
 SocketConnectPort1={port_1}
 """
@@ -101,9 +93,10 @@ async def start_trader(folder, program, *addresses):
     (host, _, port), (host_1, _, port_1) = [address.rpartition(":") for address in addresses]
     settings = folder / "client.cfg"
     command, dictionary = program
-    settings.write_text(
-        SETTINGS.format(dictionary=dictionary, folder=folder, host=host, port=port, host_1=host_1, port_1=port_1)
-    )
+    (shown,) = run_by(__file__, "docs/fix.md")
+    shown = shown.changed({"=store": f"={folder}/store", "127.0.0.1": host, "=9878": f"={port}"})
+    more = MORE_SETTINGS.format(dictionary=dictionary, folder=folder, host_1=host_1, port_1=port_1)
+    settings.write_text(more + shown.text)
     return await asyncio.create_subprocess_exec(*command, settings, stdin=PIPE, stdout=PIPE)
 
 

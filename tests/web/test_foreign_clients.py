@@ -6,6 +6,9 @@ from pathlib import Path
 
 import pytest
 from running_gateway import ENVIRONMENT, kill_leader, require_package, running_market
+from tests.docs.page_blocks import run_by
+
+from matchengine.client.exchange import SELL, ExchangeClient
 
 pytestmark = pytest.mark.integration
 
@@ -28,6 +31,18 @@ async def begin(script, gateway, account):
     )
 
 
+async def buy_as_the_page_shows(cluster, gateway):
+    """Each program of docs/web.md prints its fill."""
+    async with ExchangeClient(cluster.addresses, account=9) as seller:
+        await seller.new_order("ACME", SELL, "100", "100.05", cl_ord_id=1)
+    for account, block in enumerate(run_by(__file__, "docs/web.md"), 1):
+        key = gateway.key(account)
+        program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
+        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
+        printed, _ = await process.communicate()
+        assert printed.count(b"'price': '100.05', 'qty': '10'") == 1, printed
+
+
 async def trade(folder):
     async with running_market(folder) as (cluster, gateway), asyncio.timeout(PATIENCE_S):
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]
@@ -36,6 +51,7 @@ async def trade(folder):
             victim = await kill_leader(cluster)
         ends = await asyncio.gather(*(day.communicate(b"\n") for day in days))
         assert [day.returncode for day in days] == [0] * len(days), "\n".join(errors.decode() for _, errors in ends)
+        await buy_as_the_page_shows(cluster, gateway)
 
         victim.start()
         await cluster.caught_up(victim)

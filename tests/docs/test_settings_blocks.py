@@ -1,0 +1,28 @@
+"""Files of settings that the pages show are accepted by the programs that read them."""
+
+import shutil
+import subprocess
+import tomllib
+
+from prometheus_tools import prometheus_tool
+from tests.docs.page_blocks import ROOT, run_by
+
+from command_line import run_here
+from matchengine.storage.peers_json import parse_peers
+
+
+def test_a_node_takes_its_settings_and_its_peers(tmp_path):
+    settings, peers = run_by(__file__, "docs/operations.md")
+    (tmp_path / "node.toml").write_text(settings.text)
+    done = run_here("node", "--config", tmp_path / "node.toml", "--print-config")
+    assert tomllib.loads(settings.text).items() <= tomllib.loads(done.out).items(), done.err
+    assert [server.id for server in parse_peers(peers.text.encode()).servers] == ["nodeA"]
+
+
+def test_prometheus_takes_its_settings(tmp_path):
+    (settings,) = run_by(__file__, "docs/monitoring.md")
+    (tmp_path / "prometheus.yml").write_text(settings.text)
+    shutil.copy(ROOT / "ops" / "alerts.yml", tmp_path)
+    command = [prometheus_tool("promtool"), "check", "config", tmp_path / "prometheus.yml"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -1,0 +1,73 @@
+"""Blocks of pages that need more than the cluster of the README: another program, a session, or less time."""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+
+import pytest
+from page_session import FIRST
+from tests.docs.page_blocks import ROOT, blocks_of, run_by
+
+from matchengine.sync import ExchangeClient
+from missing import skip_unless_required, slow_page
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+
+
+def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
+    show_log, start_again, close = run_by(__file__, "docs/operations.md")
+    node = start_node("nodeA", "--bootstrap").leads()
+    with ExchangeClient(node.address, name="desk-7") as desk, ExchangeClient(node.address, name="other") as other:
+        desk.add_instrument("ACME", "0.01", "1")
+        other.add_instrument("OTHER", "0.01", "1")
+        assert matchengine("submit", "ACME", "buy", 10, "--price", 9.95, "--id", 17, "--target", node.address).code == 0
+        listed = ("session", "list", "--json", "--addresses", node.address)
+        number = matchengine(*listed, "--name", "other").last["number"]
+        run_blocks([close.changed({"4711": str(number)})], {FIRST: node.address})
+        assert matchengine(*listed).out == ""
+    node.stop()
+    folder = {"data/nodeA": str(tmp_path / "nodeA")}
+    run_blocks([show_log.changed({**folder, "1000": "1"}), start_again.changed(folder)], {FIRST: node.address})
+
+
+def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine):
+    session = run_blocks(run_by(__file__, "docs/engines.md"))
+    assert matchengine("instrument", "add", "ACME", "--addresses", session.addresses[FIRST]).code == 0
+    assert "hashicorp" in (session.folder / "data" / "nodeA" / "node.json").read_text()
+
+
+def test_certificates_are_converted_for_java(run_blocks):
+    if not (shutil.which("keytool") and shutil.which("openssl")):
+        skip_unless_required("MATCHENGINE_REQUIRE_JAVA", "keytool or openssl is not installed")
+    (make,) = [block for block in blocks_of(ROOT / "docs" / "fix.md") if "cert ca" in block.text]
+    session = run_blocks([make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/fix.md")])
+    assert {path.name for path in session.folder.glob("*.p12")} == {"alice.p12", "ca.p12"}
+
+
+@slow_page
+def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
+    (block,) = run_by(__file__, "docs/interop.md")
+    addresses = "localhost:50051,localhost:50052,localhost:50053"
+    block = block.changed({"hammer.py &": f"hammer.py --addresses {addresses} &"})
+    session = run_blocks([replace(block, text=f"{block.text}wait $!\n")])
+    assert "1,999 words" in session.printed(0)
+
+
+@slow_page
+def test_simulations_hold(run_blocks):
+    (block,) = run_by(__file__, "docs/simulation.md")
+    run_blocks([block.changed({"--seconds 60": "--seconds 1"})])
+
+
+@slow_page
+def test_the_longer_tests_pass(run_blocks):
+    campaign, batches = run_by(__file__, "docs/testing.md")
+    run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
+
+
+@slow_page
+@pytest.mark.usefixtures("namespaces")
+def test_chaos_holds(run_blocks):
+    (block,) = run_by(__file__, "docs/chaos.md")
+    run_blocks([block.changed({"--minutes 1": "--minutes 0.05"})])

@@ -1,0 +1,89 @@
+"""Blocks of pages that install the program, each in a fresh copy of this checkout and without compiling the kernel."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import urllib.request
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from tests.docs.page_blocks import ROOT, run_by
+
+from missing import slow_page
+
+pytestmark = [pytest.mark.integration, slow_page]
+
+MACHINES = Path(__file__).with_name("page_machines.bash")
+ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")
+
+
+@pytest.fixture
+def reader(tmp_path):
+    """The arguments of a process that begins in the copy, for a reader with an empty home directory."""
+    checkout = tmp_path / "matchengine"
+    for name in subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines():
+        (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+        with suppress(FileNotFoundError):  # deleted, and not committed yet
+            shutil.copy(ROOT / name, checkout / name)
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "MAKE", "VIRTUAL_ENV"))}
+    environment = {
+        # pip keeps its settings and its cache.
+        "XDG_CONFIG_HOME": str(Path.home() / ".config"),
+        "XDG_CACHE_HOME": str(Path.home() / ".cache"),
+        **kept,
+        "HOME": str(tmp_path),
+        "PATH": os.pathsep.join((f"{sys.base_prefix}/bin", os.environ["PATH"])),
+        "MATCHENGINE_COMPILE": "0",
+        "PIP_COMPILE": "false",
+        "PIP_CONSTRAINT": str(checkout / "constraints.txt"),
+        "BROWSER": "true",
+    }
+    return {"cwd": checkout, "env": environment, "stdin": subprocess.DEVNULL, "text": True}
+
+
+def printed(reader, script, *before):
+    done = subprocess.run([*before, "bash", "-euc", script], **reader, capture_output=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_the_demonstrations_run(reader):
+    (demo,) = run_by(__file__, "README.md")
+    assert printed(reader, demo.text).splitlines()[-1].endswith("lost 0, doubled 0, state hashes agree: yes")
+    notebook, _ = run_by(__file__, "docs/data.md")
+    with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
+        try:
+            found = next(filter(None, (ADDRESS_OF_JUPYTER.search(line) for line in shell.stderr)))
+            with urllib.request.urlopen(f"{found[1]}/api/contents/notebook.ipynb?{found[2]}") as answer:
+                assert b"From a cluster to a chart" in answer.read()
+        finally:
+            os.killpg(shell.pid, signal.SIGKILL)
+
+
+def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
+    (install,) = run_by(__file__, "docs/tutorial.md")
+    found = printed(reader, f"{install.text}matchengine --version\ncommand -v matchengine")
+    assert found.splitlines()[-1] == str(tmp_path / ".local" / "bin" / "matchengine")
+
+
+def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
+    (library,), (_, tables) = run_by(__file__, "docs/library.md"), run_by(__file__, "docs/data.md")
+    printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")
+    printed(reader, f"{tables.text}python -c 'import matchengine.data, pandas'")
+
+
+@pytest.mark.usefixtures("namespaces")
+def test_nodes_are_installed_as_services_on_three_machines(reader):
+    if not shutil.which("systemctl") or Path(sys.base_prefix).is_relative_to(Path.home()):
+        pytest.skip("it needs systemctl, and a Python outside the home directory")
+    names = ("install_service", "make_certificates", "install_certificate", "add_members")
+    blocks = run_by(__file__, "docs/operations.md")
+    reader["env"] |= {name: block.text for name, block in zip(names, blocks, strict=True)}
+    sandbox = ("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc")
+    assert "3 voters, quorum 2; 3 answer" in printed(reader, MACHINES.read_text(), *sandbox)
