@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
+from tests.integration.conftest import until
 
 from missing import slow_page
 
@@ -53,6 +54,11 @@ def printed(reader, script, *before):
     return done.stdout
 
 
+def content_of(address):
+    with suppress(OSError), urllib.request.urlopen(address) as answer:
+        return answer.read()
+
+
 def test_the_demonstrations_run(reader):
     (demo,) = run_by(__file__, "README.md")
     assert printed(reader, demo.text).splitlines()[-1].endswith("lost 0, doubled 0, state hashes agree: yes")
@@ -60,8 +66,8 @@ def test_the_demonstrations_run(reader):
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
         try:
             found = next(filter(None, (ADDRESS_OF_JUPYTER.search(line) for line in shell.stderr)))
-            with urllib.request.urlopen(f"{found[1]}/api/contents/notebook.ipynb?{found[2]}") as answer:
-                assert b"From a cluster to a chart" in answer.read()
+            address = f"{found[1]}/api/contents/notebook.ipynb?{found[2]}"
+            assert b"From a cluster to a chart" in until(lambda: content_of(address), "Jupyter listens")
         finally:
             os.killpg(shell.pid, signal.SIGKILL)
 
