@@ -105,9 +105,9 @@ def make_mistakes(alice):
 def watch_the_market(alice, bob):
     """The book by price: once, then its best levels after each change, and trades."""
 
-    def ask(name, kind, depth, *types, symbol="ACME"):
+    def ask(name, kind, depth, *types, symbol="ACME", update_type=1):
         groups = [(267, len(types)), *((269, each) for each in types), (146, 1), (55, symbol)]
-        bob.send("V", (262, name), (263, kind), (264, depth), (265, 1), *groups)
+        bob.send("V", (262, name), (263, kind), (264, depth), (265, update_type), *groups)
 
     def news():
         (message,) = bob.expect(1)
@@ -125,6 +125,11 @@ def watch_the_market(alice, bob):
     ask("top", 1, 1, 0)
     assert news() == ("Y", ["top"])
     ask("top", 2, 1, 0)
+    ask("whole", 1, 1, 0, update_type=0)
+    assert news() == ("W", ["whole", "0", "99.50", "7"])
+    alice.order("more", 1, 2, "99.5")
+    assert news() == ("W", ["whole", "0", "99.50", "9"])
+    ask("whole", 2, 1, 0)
     ask("trades", 1, 0, 2)
     ask("none", 1, 0, 2, symbol="NONE")
     assert news() == ("Y", ["none"])
