@@ -160,6 +160,24 @@ def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch
     asyncio.run(use())
 
 
+def test_a_feed_that_is_not_kept_stays_longer_if_it_was_slow_to_begin(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+    monkeypatch.setattr(feeds, "_LINGER_FACTOR", 10**6)
+    monkeypatch.setattr(feeds, "_PATIENCE_S", 0.002)
+
+    async def use():
+        books = SharedFeeds(Counted, most=3, are_kept=False)
+        slow, unused = books.get("a"), books.get("b")
+        slow.now = 5
+        with pytest.raises(ApiError, match="Timeout"):
+            await slow.catch_up()
+        books._end_if_unused("a", slow)
+        assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
+        await books.close()
+
+    asyncio.run(use())
+
+
 def test_callers_share_a_read_only_if_it_begins_after_their_calls():
     class Slow(Counted):
         async def newest(self):

@@ -133,3 +133,11 @@ def test_rounds_leave_out_a_client_that_hangs_until_it_reads_again(monkeypatch):
             assert written[6:] == [14], "one round trip carries all that has waited"
 
     run(use())
+
+
+def test_a_client_is_not_blamed_for_pongs_that_the_gateway_does_not_read():
+    def is_overdue(*, read_paused):
+        protocol = SimpleNamespace(_lacks_pong=True, _bytes_since_ping=2**30, read_paused=read_paused)
+        return SocketProtocol.is_pong_overdue.fget(protocol)
+
+    assert (is_overdue(read_paused=False), is_overdue(read_paused=True)) == (True, False)

@@ -26,6 +26,8 @@ _PAUSE_S: Final = 1.0
 _IDLE_S: Final = 60.0
 #: The same for a feed that is not kept, in any case.  Clients that come and go have it begun at most so often.
 _LINGER_S: Final = 2.0
+#: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
+_LINGER_FACTOR: Final = 100
 
 #: Takes events at once; it must not block.
 Subscriber: TypeAlias = Callable[[StreamEvents], None]
@@ -44,6 +46,8 @@ class SharedFeed(ABC):
     def __init__(self) -> None:
         self.sequence = 0
         self.used_s = 0.0
+        #: The longest time for which a caller has waited until it had caught up.
+        self.waited_s = 0.0
         self._subscribers: defaultdict[str, set[Subscriber]] = defaultdict(set)
         self._advanced = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
@@ -140,12 +144,16 @@ class SharedFeed(ABC):
             read.exception()  # it would be logged if all its callers have given up
 
     async def _reach(self, newest: int) -> None:
+        now_s = asyncio.get_running_loop().time
+        began_s = now_s()
         try:
             async with asyncio.timeout(_PATIENCE_S):
                 while self.sequence < newest:
                     await self._advance_or_move()
         except TimeoutError:
             raise ApiError(*TIMEOUT) from None
+        finally:
+            self.waited_s = max(self.waited_s, now_s() - began_s)
 
     async def _advance_or_move(self) -> None:
         """Wait for news that are known to exist.  The stream cannot tell so soon whether its node hangs or is quiet."""
@@ -239,7 +247,8 @@ class SharedFeeds(Generic[K, F]):
         if self._feeds.get(key) is not feed:
             return
         loop = asyncio.get_running_loop()
-        if feed.is_in_use or key in self._lent or loop.time() - feed.used_s < _LINGER_S:
+        linger_s = min(max(_LINGER_S, _LINGER_FACTOR * feed.waited_s), _IDLE_S)
+        if feed.is_in_use or key in self._lent or loop.time() - feed.used_s < linger_s:
             loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
         else:
             self._end(key)

@@ -60,7 +60,8 @@ class SocketProtocol(WebSocketsSansIOProtocol):
         """Whether the next ping is due, and the client has not answered the last one."""
         # Those of the server count as well: a client may answer only the later one of two.
         is_open = self._lacks_pong or self.pending_ping_payload is not None
-        return is_open and self._bytes_since_ping >= _PING_AFTER_BYTES
+        # While a request of the client waits, nothing is read, and its pong may have come.
+        return is_open and not self.read_paused and self._bytes_since_ping >= _PING_AFTER_BYTES
 
     def handle_pong(self, event: Frame) -> None:
         """Take the answer to a ping."""
