@@ -108,3 +108,28 @@ def test_the_pause_of_an_earlier_group_does_not_end_the_wait():
     assert node.groups == []
     node.loop.end_pause()
     assert node.groups == ["a"]
+
+
+def waits(node: Node, groups: Iterable[str]) -> str:
+    """Answer the group under way while the next one has sent, for each group: w if it had to wait, else a point."""
+    found = ""
+    for clients in groups:
+        node.turn(clients)
+        node.commit()
+        found += "." if node.groups else "w"
+        while node.loop.after_pause:
+            node.loop.end_pause()
+    return found
+
+
+def test_clients_that_send_at_their_own_pace_are_seldom_awaited():
+    node = Node()
+    node.turn("abcd")
+    skipped = "." * LIMITS.unawaited
+    assert waits(node, ["efgh", "abcd"] * 18) == f"{'w' * LIMITS.failures}{skipped}w{skipped}w."
+
+
+def test_a_crowd_that_comes_back_once_is_awaited_again():
+    node = Node()
+    node.turn("abcd")
+    assert waits(node, ["efgh", "abcd", "aefgh", "bcd", "efgh", "abcd", "efgh"]) == "wwwwww."

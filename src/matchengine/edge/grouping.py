@@ -4,7 +4,7 @@ A round of appends, syncs and answers costs the same for one command as for many
 go at the end of the turn in which they came, unless two groups are under way.  The engine would not have begun with
 them earlier.  A crowd of clients has one group under way.  When it is done, the next one waits a moment for the clients
 that have just been answered.  Otherwise a few late ones would take a round for themselves, and all others would wait
-for it.
+for it.  Clients that send at their own pace do not come back so soon, and after a few such waits the node seldom waits.
 
 Rules of this file.  Commands wait only for the end of the turn, of a group or of that moment.
 """
@@ -45,8 +45,10 @@ class GroupingLimits(msgspec.Struct, frozen=True):
     """So many ``groups`` may be under way while fewer clients than a ``crowd`` have commands without an outcome.
 
     A crowd is awaited for ``pause_s``.  If the node has worked for ``busy_s`` per pause, it is still sending answers
-    and reading commands, and another pause follows, up to so many ``pauses``.  Clients that send at their own pace keep
-    it less busy, and are not delayed further.
+    and reading commands, and another pause follows, up to so many ``pauses``.
+
+    A wait has failed if less than a quarter of the answered clients have sent again.  After so many ``failures`` in a
+    row, the next ``unawaited`` groups do not wait.
     """
 
     groups: int = 2
@@ -54,6 +56,8 @@ class GroupingLimits(msgspec.Struct, frozen=True):
     pause_s: float = 0.002
     busy_s: float = 0.0009
     pauses: int = 5
+    failures: int = 3
+    unawaited: int = 15
 
 
 class Grouping:
@@ -69,6 +73,10 @@ class Grouping:
         self._clients = 0
         #: How many clients the next group waits for; 0 if it waits for none.
         self._expected = 0
+        #: The answered clients among them, the waits that have failed in a row, and the last group that does not wait.
+        self._awaited: set[Hashable] = set()
+        self._failures = 0
+        self._last_unawaited = 0
         #: Counts the groups, so that a timer does not end the wait of a later one.
         self._begun = 0
         self._is_turn_ending = False
@@ -103,16 +111,24 @@ class Grouping:
         self._clients += len(clients)
         self._expected = 0
         self._begun += 1
+        if self._awaited:
+            self._judge_wait(clients)
         self._scheduler.begin_group()
         return clients
+
+    def _judge_wait(self, clients: set[Hashable]) -> None:
+        awaited, self._awaited = self._awaited, set()
+        self._failures = self._failures + 1 if 4 * len(awaited & clients) < len(awaited) else 0
+        if self._failures >= self._limits.failures:
+            self._last_unawaited = self._begun + self._limits.unawaited
 
     def end(self, clients: set[Hashable], answer: Callable[[], None]) -> None:
         """The group of these clients is done; ``answer()`` tells them, and they may add commands meanwhile."""
         self._groups -= 1
         self._clients -= len(clients)
         crowd = len(clients | self._waiting)
-        if crowd >= self._limits.crowd and not self._groups:
-            self._expected = crowd
+        if crowd >= self._limits.crowd and not self._groups and self._begun >= self._last_unawaited:
+            self._expected, self._awaited = crowd, clients
         answer()
         self._send_if_due()
         # Only now, because the answers may have taken as long as a pause.
