@@ -43,6 +43,8 @@ CLIENTS = 100
 PIECE = 200
 LEAD_IN = 120
 LONG_LEAD_IN = 300
+#: The lead-in after which the feeds of a gateway that hangs have filled their windows.
+HUNG_LEAD_IN = 1200
 #: Batches of the recording for the control, which has to outlast each piece.
 RECORDED = 700
 #: How long clients may take to get the last trades of a piece, and how often they are asked.
@@ -65,7 +67,8 @@ class Case(StrEnum):
     #: A gateway follows its markets for their candles in any case.
     LEFT = "all clients have left"
     HUNG_CLIENTS = "all clients hang"
-    HUNG_GATEWAY = "the gateway hangs"
+    HUNG_GATEWAY = "the gateway begins to hang"
+    LONG_HUNG_GATEWAY = "the gateway has hung for a while"
 
 
 #: The other cases are only in every second round, so that these have more pieces.
@@ -187,10 +190,21 @@ class Bench:
             case Case.LEFT:
                 async with self._leavers.following():
                     return await self._send(self._left, self._leavers.pids)
+            case Case.LONG_HUNG_GATEWAY:
+                return await self._send_beside_hung_gateway()
             case Case.CONTROL:
                 piece_s = statistics.mean(piece.took_s for piece in read or [self._recorded])
                 return await self._send_beside_recording(piece_s * RECORDED / PIECE)
         return await self._send_to_readers(case)
+
+    async def _send_beside_hung_gateway(self) -> Piece:
+        """A new gateway each time: the nodes forget trades meanwhile, for which it would end its connections."""
+        with contextlib.ExitStack() as stack:
+            audience = Audience(stack, self._processors.web, self._cluster.addresses[1:], self._quiet.symbol, 1)
+            await audience.begin()
+            async with audience.following():
+                with audience.gateway.hanging():
+                    return await self._send(self._quiet, audience.pids, HUNG_LEAD_IN)
 
     async def _send_beside_recording(self, length_s: float) -> Piece:
         async with self._control.following(), self._counted(Case.CONTROL, self._control):
