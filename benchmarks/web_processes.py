@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import multiprocessing
 import os
 import signal
@@ -111,6 +112,9 @@ class Audience:
 def _gateway(address: str, nodes: Sequence[str], keys: Path, symbol: str, has_book: bool, asking: Connection) -> None:
     from matchengine.web.gateway import Settings
     from matchengine.web.server import listen, serving
+
+    # A gateway that has hung for long warns of its gap.  The trades of the others are counted.
+    logging.getLogger("matchengine.web.shared_feed").setLevel(logging.ERROR)
 
     async def serve() -> None:
         async with serving(Settings(nodes, KeyFile(keys), limits=_LIMITS), listen(address)) as gateway:
