@@ -8,7 +8,6 @@ import logging
 import multiprocessing
 import os
 import signal
-import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from multiprocessing.connection import Connection
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks import web_clients
+from benchmarks.cluster import cpu_s
 from matchengine.cli.loop import run
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.processes import free_addresses
@@ -149,9 +149,8 @@ def confine(pids: Iterable[int], processors: Iterable[int]) -> None:
 
 
 def used_s(pids: Mapping[str, int]) -> dict[str, float]:
-    """The processor time of each process so far.  /proc has it only in steps of 10 ms."""
-    # The number of a process's clock, as clock_getcpuclockid makes it on Linux.
-    return {name: time.clock_gettime(~pid << 3 | 2) for name, pid in pids.items()}
+    """The processor time of each process so far."""
+    return {name: cpu_s([pid]) for name, pid in pids.items()}
 
 
 @contextlib.contextmanager

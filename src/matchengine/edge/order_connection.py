@@ -319,7 +319,7 @@ class OrderConnection:
             orders, answer = first.request, outcome.result
             assert isinstance(orders, Orders)
             if isinstance(answer, bytes) and len(answer) <= self._limits.slice_bytes and not orders.position:
-                # Most answers are small.  This costs a quarter of what a single slice does.
+                # Most answers are small.  This takes fewer calls than a single slice.
                 self._link.write(encode_whole_reports(orders.sequence, answer))
                 return True
             first.slices = _reports(orders, decode_answer(answer), self._limits.slice_bytes)

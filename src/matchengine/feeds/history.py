@@ -33,7 +33,7 @@ class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
     def size(self) -> int:
         """Memory in bytes."""
         size = _OVERHEAD
-        for chunk in self.notices + self.answer + self.updates:  # for a few chunks, twice as fast as ``sum``
+        for chunk in self.notices + self.answer + self.updates:  # for a few chunks, cheaper than ``sum``
             size += len(chunk)
         return size
 
