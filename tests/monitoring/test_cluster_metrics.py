@@ -44,8 +44,9 @@ def test_the_leader_tells_of_its_log_and_of_a_follower_that_comes_and_goes(run, 
             async with exchange("b", bootstrap=False) as follower:
                 await leader.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", follower.config.address))
                 await follower.wait_applied(await leader.barrier())
+                # A follower may apply an entry, and answer a heartbeat, before its sync lets it answer the append.
+                await until(leader, lambda found: found["peer_append_seconds_sum", "b"])
                 found = await until(leader, lambda found: found["peer_round_trip_seconds_sum", "b"])
-                assert found["peer_append_seconds_sum", "b"] > 0
                 assert found["snapshots_sent_total", "b"] >= 1
                 assert found["oldest_entry_seconds",] > 0
                 await until(leader, lambda found: not found["peer_lag_bytes", "b"])
