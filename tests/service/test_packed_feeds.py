@@ -16,6 +16,7 @@ from random_batches import random_batch
 from matchengine.client import feeds as client_feeds
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.kernel import public_trades
 from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
 from matchengine.exchange.types import Peg, Phase, Rule, Side, UpdateAction
 from matchengine.feeds import trades as trades_module
@@ -158,16 +159,28 @@ def test_a_reason_of_a_newer_node_is_told_as_its_number():
 
 def test_the_latest_trades_are_found_once_for_all_followers(monkeypatch):
     monkeypatch.setattr(trades_module, "_KEPT_BYTES", 2 * (trades_module._OVERHEAD + TRADE.size))
-    recent, picked = trades_module.RecentTrades(), []
+    recent, searched = trades_module.RecentTrades(), []
 
-    def pick(batch):
-        picked.append(batch.index)
-        return (BOOK_UPDATE.pack(UpdateAction.TRADED, Side.BUY, 0, 1, 77, 100, 5, batch.index),)
+    def pack_trades(updates, instrument, index, time):
+        searched.append(index)
+        return public_trades.pack_trades(updates, instrument, index, time)
 
+    monkeypatch.setattr(trades_module, "pack_trades", pack_trades)
     for index in (1, 2, 1, 2, 3, 2, 1):
-        span = Span(index - 1, index, index, 9, AppliedBatch(index, 9, (), (), ()), pick)
+        span = Span(index - 1, index, index, 9, (traded(1, index),), None)
         assert list(recent.of(1, span)) == [TRADE.pack(index, 100, 5, index, 9, Side.SELL)]
-    assert picked == [1, 2, 3, 1], "only two are kept"
+    assert searched == [1, 2, 3, 1], "only two are kept"
+
+
+@pytest.mark.parametrize("others", [1, 5000])
+def test_the_trades_of_other_instruments_in_a_batch_are_left_out(others):
+    batch = AppliedBatch(3, 9, (), (), (traded(2, 6) * others, traded(1, 7) + traded(257, 8)))
+    found = trades_module.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
+    assert b"".join(found) == TRADE.pack(7, 100, 5, 3, 9, Side.SELL)
+
+
+def traded(instrument, trade_id):
+    return BOOK_UPDATE.pack(UpdateAction.TRADED, Side.BUY, 0, instrument, 77, 100, 5, trade_id)
 
 
 async def test_messages_are_smaller_for_many_followers(market, monkeypatch):

@@ -6,6 +6,7 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import islice
+from operator import attrgetter
 from typing import Final, TypeAlias
 
 import msgspec
@@ -113,18 +114,18 @@ class Feed:
         self._positions.appendleft(position)
         self.size += span.size
 
-    def since(self, sequence: int, most_bytes: int) -> list[Span] | None:
+    def since(self, sequence: int, most_bytes: int, most_spans: int | None = None) -> list[Span] | None:
         """The spans that end behind ``sequence``, at least one if there is one, and no more than fit ``most_bytes``.
 
-        None if the first of them is not known here.
+        With ``most_spans``, no more than so many.  None if the first of them is not known here.
         """
         if sequence >= self.sequence:
             return []
         if sequence < self.start:
             return None
-        first = bisect_right(self._spans, sequence, key=lambda span: span.sequence)
+        first = bisect_right(self._spans, sequence, key=attrgetter("sequence"))
         found, size = list[Span](), 0
-        for span in self._behind(first):
+        for span in islice(self._behind(first), most_spans):
             size += _OVERHEAD + (span.sequence - span.previous) * self._record_bytes
             if found and size > most_bytes:
                 break

@@ -17,10 +17,10 @@ HISTORY_BYTES: Final = 64 * 2**20
 HISTORY_BATCHES: Final = 1_000_000
 
 
-class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
+class AppliedBatch(msgspec.Struct, gc=False):
     """A batch of orders: the reports about orders that ended before it, its answer, and the book updates of both.
 
-    All are in chunks, as the engine has made them.
+    All are in chunks, as the engine has made them.  Nothing of it is changed afterwards.
     """
 
     index: int
@@ -28,14 +28,14 @@ class AppliedBatch(msgspec.Struct, frozen=True, gc=False):
     notices: tuple[bytes, ...]
     answer: tuple[bytes, ...]
     updates: tuple[bytes, ...]
+    #: Memory in bytes.  It is counted once, because the history and each feed ask for it.
+    size: int = 0
 
-    @property
-    def size(self) -> int:
-        """Memory in bytes."""
+    def __post_init__(self) -> None:
         size = _OVERHEAD
         for chunk in self.notices + self.answer + self.updates:  # for a few chunks, cheaper than ``sum``
             size += len(chunk)
-        return size
+        self.size = size
 
 
 def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from matchengine.answers import pieces, size_of, whole
 from matchengine.exchange.kernel.public_trades import pack_trades
 from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.feeds.history import AppliedBatch
 
 if TYPE_CHECKING:
     from matchengine.feeds.feed import Span
@@ -33,11 +34,12 @@ class RecentTrades:
         if (kept := self._kept.get(key)) is not None:
             yield kept
             return
-        records = span.records
-        if size_of(records) > _PIECE_BYTES:
-            yield from (pack_trades(updates, span.index, span.time) for updates in pieces(records, _PIECE_BYTES))
+        # Picking the instrument's updates out of a batch would cost more than finding its trades among all.
+        updates = span.kept.updates if isinstance(span.kept, AppliedBatch) else span.kept
+        if size_of(updates) > _PIECE_BYTES:
+            yield from (pack_trades(some, instrument, span.index, span.time) for some in pieces(updates, _PIECE_BYTES))
         else:
-            trades = pack_trades(whole(records), span.index, span.time)
+            trades = pack_trades(whole(updates), instrument, span.index, span.time)
             self._keep(key, trades)
             yield trades
 

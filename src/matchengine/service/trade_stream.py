@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.layout import TRADE
-from matchengine.service.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
+from matchengine.service.followers import UPDATES_PER_SLICE, Followers
 from matchengine.typed_records import add_trades, trade_rows
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
-    from matchengine.feeds.feed import Feed, Span
+    from matchengine.feeds.feed import Feed
     from matchengine.feeds.trades import RecentTrades
 
+#: What is looked through without a pause; either takes a millisecond or two.
+_READ_BYTES: Final = 1024 * 1024
+_READ_SPANS: Final = 512
 #: So many reads of a feed share a message.  The trades of a single one would cost less than their message.
 _READS: Final = 24
 
@@ -49,31 +52,39 @@ class TradeStream:
             return gap.sequence
         reached = sequence
         for _ in range(_READS):
-            spans = feed.since(reached, READ_BYTES)
-            if not spans:
+            if not feed.start <= reached < feed.sequence:
                 break
-            await self._read(spans, sequence)
-            reached = spans[-1].sequence
+            reached, rest = self._read(feed, reached)
+            # One batch may have made a million trades.
+            while len(self._found) > self._slice_bytes:
+                await self._send_slice(sequence, more=True)
+                with self._share.working():
+                    self._fill(rest, self._slice_bytes)
             if reached < feed.sequence:
                 await asyncio.sleep(0)
         if reached > sequence:
             await self._send_slice(reached, more=False)
         return reached
 
-    async def _read(self, spans: list[Span], sequence: int) -> None:
-        """Find the trades of spans, and send full slices: one batch may have made a million of them."""
-        found = (trades for span in spans for trades in self._recent.of(self._instrument.number, span))
-        while True:
-            most_bytes = self._slice_bytes
-            with self._share.working():
-                for trades in found:
-                    self._found += trades
-                    if len(self._found) > most_bytes:
-                        break
-                else:
-                    return
-            while len(self._found) > self._slice_bytes:
-                await self._send_slice(sequence, more=True)
+    def _read(self, feed: Feed, sequence: int) -> tuple[int, Iterator[bytes]]:
+        """Find trades until a slice is full; returns the sequence of the last span, and the rest of its trades.
+
+        A client that hangs so keeps only this span in memory.
+        """
+        rest: Iterator[bytes] = iter(())
+        most_bytes = self._slice_bytes
+        with self._share.working():
+            for span in feed.since(sequence, _READ_BYTES, _READ_SPANS) or ():
+                sequence, rest = span.sequence, self._recent.of(self._instrument.number, span)
+                self._fill(rest, most_bytes)
+                if len(self._found) > most_bytes:
+                    break
+        return sequence, rest
+
+    def _fill(self, trades: Iterator[bytes], most_bytes: int) -> None:
+        """Take pieces of ``trades`` until more than ``most_bytes`` are found, or there are none."""
+        while len(self._found) <= most_bytes and (piece := next(trades, None)) is not None:
+            self._found += piece
 
     @property
     def _slice_bytes(self) -> int:

@@ -11,15 +11,18 @@ from mypy_extensions import i64
 from matchengine.exchange.kernel.codes import BUY, CROSSED, SELL, TRADED, UNSEEN, UPDATE_SIZE
 
 
-def pack_trades(updates: bytes, index: i64, time: i64) -> bytes:
-    """Records as :data:`matchengine.exchange.layout.TRADE`, for updates of the entry with this index and time."""
+def pack_trades(updates: bytes, instrument: i64, index: i64, time: i64) -> bytes:
+    """The trades of one instrument, as :data:`matchengine.exchange.layout.TRADE`, among the updates of any.
+
+    ``index`` and ``time`` are those of the entry that has made the updates.
+    """
     trades = BytesWriter()
     at: i64 = 0
     end: i64 = len(updates)
     while at < end:
         word = read_i64_le(updates, at)
         action = word & 0xFF
-        if action in (TRADED, UNSEEN, CROSSED):
+        if action in (TRADED, UNSEEN, CROSSED) and word >> 32 == instrument:
             write_i64_le(trades, read_i64_le(updates, at + 32))
             write_i64_le(trades, read_i64_le(updates, at + 16))
             write_i64_le(trades, read_i64_le(updates, at + 24))
