@@ -1,12 +1,8 @@
 """What browser pages and WebSocket clients at one web gateway cost the nodes, also if they or the gateway hang.
 
 Two equal clusters differ by a tenth, so there is only one.  The speed of a virtual machine changes as much within a
-tenth of a second, so there are many short pieces of a recorded flow, one for each case in a round.  Each is measured
-behind a lead-in, without a pause between them: feeds and clients then have their steady pace.
-
-The leader serves no feed here, and does nearly the same work in each piece, so its processor time tells the speed of
-its processor.  Throughput is compared by the clock, and in units of that time.  The second figure is more exact, but
-lacks what the leader itself pays.
+second, so there are many pieces of a recorded flow, one for each case in a round.  Each is measured behind a lead-in,
+without a pause between them: feeds and clients then have their steady pace.
 """
 
 from __future__ import annotations
@@ -20,41 +16,35 @@ import random
 import statistics
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import grpc
 
-from benchmarks import web_stand_in
 from benchmarks.cluster import running_cluster
 from benchmarks.flow import BATCH, batches_of_pass, list_pass, load_normal, send_batches
-from benchmarks.web_processes import Audience, Child, confine, kept_busy, used_s
+from benchmarks.web_processes import Audience, confine, kept_busy, used_s
 from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import free_addresses
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: So many pages, and as many other clients.
 CLIENTS = 100
-#: Batches of a piece, and of its lead-in.  That of clients that hang is longer than what a gateway writes to them.
-PIECE = 200
+#: Batches of a piece.  A long one has the work that a gateway does once a second.  What hangs gets short ones, after
+#: which it can go on: the nodes still remember the trades.
+LONG_PIECE = 1200
+SHORT_PIECE = 200
+#: Batches of a lead-in.  That of clients that hang is longer than what a gateway writes to them.
 LEAD_IN = 120
 LONG_LEAD_IN = 300
 #: The lead-in after which the feeds of a gateway that hangs have filled their windows.
 HUNG_LEAD_IN = 1200
-#: Batches of the recording for the control, which has to outlast each piece.
-RECORDED = 700
 #: How long clients may take to get the last trades of a piece, and how often they are asked.
 PATIENCE_S = 10.0
 LOOK_S = 0.01
-#: The longest time between two rounds of a gateway's writes.
-ROUND_S = 0.1
-
-#: It begins the cluster.  Gateways are given the other nodes, where the two feeds of a new gateway begin in any case.
-_LEADER = "node1"
 
 
 class Case(StrEnum):
@@ -62,8 +52,6 @@ class Case(StrEnum):
 
     ALONE = "no gateway"
     READING = "all clients read"
-    #: Shows what the same work costs the nodes on this machine when they have nothing to do with it.
-    CONTROL = "all clients read a recording"
     #: A gateway follows its markets for their candles in any case.
     LEFT = "all clients have left"
     HUNG_CLIENTS = "all clients hang"
@@ -71,8 +59,8 @@ class Case(StrEnum):
     LONG_HUNG_GATEWAY = "the gateway has hung for a while"
 
 
-#: The other cases are only in every second round, so that these have more pieces.
-_MAIN_CASES = (Case.ALONE, Case.READING, Case.CONTROL)
+_LIVING = (Case.ALONE, Case.READING, Case.LEFT)
+_HANGING = (Case.ALONE, Case.HUNG_CLIENTS, Case.HUNG_GATEWAY, Case.LONG_HUNG_GATEWAY)
 
 
 class Piece(NamedTuple):
@@ -80,10 +68,6 @@ class Piece(NamedTuple):
 
     took_s: float
     used_s: dict[str, float]
-
-
-#: The pieces of a case, by the numbers of their rounds.
-Rounds: TypeAlias = dict[int, Piece]
 
 
 class Processors(NamedTuple):
@@ -102,31 +86,32 @@ async def main(data: Path, seconds: float) -> None:
     if half := len(every) // 2:
         print(f"the gateway and its clients on {half} of {len(every)} processors, nodes and trader on the others")
         with kept_busy(every[:half]):
-            await compare(commands, Processors(every[half:], every[:half]), list(Case), 0.65 * seconds)
+            await _compare_all(commands, Processors(every[half:], every[:half]), 0.6 * seconds)
     print("everything on the same processors")
-    cases = [case for case in Case if case is not Case.CONTROL]
-    await compare(commands, Processors(every, every), cases, 0.35 * seconds)
+    await _compare_all(commands, Processors(every, every), 0.4 * seconds)
 
 
-async def compare(commands: bytes, processors: Processors, cases: Sequence[Case], seconds: float) -> None:
-    """Begin rounds for so long, at least three, and compare all cases with the first."""
-    end = time.monotonic() + seconds
-    pieces: dict[Case, Rounds] = {case: {} for case in Case}
+async def _compare_all(commands: bytes, processors: Processors, seconds: float) -> None:
     async with running_cluster() as cluster, ExchangeClient(cluster.addresses) as client:
         with contextlib.ExitStack() as stack:
             stack.callback(confine, [os.getpid()], os.sched_getaffinity(0))
             bench = Bench(cluster, client, stack, processors)
             await bench.prepare(commands)
-            chance = random.Random(0)
-            for number in itertools.takewhile(lambda done: done < 3 or time.monotonic() < end, itertools.count()):
-                chosen = [case for case in cases if case in _MAIN_CASES or number % 2 == 0]
-                # Snapshots come every few pieces, and in a fixed order they would always meet the same cases.
-                for case in chance.sample(chosen, len(chosen)):
-                    pieces[case][number] = await bench.measure(case, pieces[Case.READING].values())
+            await _compare(bench, _LIVING, LONG_PIECE, seconds / 2)
+            await _compare(bench, _HANGING, SHORT_PIECE, seconds / 2)
+
+
+async def _compare(bench: Bench, cases: Sequence[Case], batches: int, seconds: float) -> None:
+    """Begin rounds of pieces of so many ``batches`` for so long, at least three; compare all cases with the first."""
+    print(f"  pieces of {batches * BATCH:,} messages", flush=True)
+    end, chance = time.monotonic() + seconds, random.Random(0)
+    pieces: dict[Case, list[Piece]] = {case: [] for case in cases}
+    for _ in itertools.takewhile(lambda done: done < 3 or time.monotonic() < end, itertools.count()):
+        # Snapshots come every few pieces, and in a fixed order they would always meet the same cases.
+        for case in chance.sample(cases, len(cases)):
+            pieces[case].append(await bench.measure(case, batches))
     for case in cases:
-        _show(case, pieces[case], pieces[cases[0]], bench.delivered[case])
-    if Case.CONTROL in cases:
-        print(f"  {Case.READING}, compared with {Case.CONTROL}: {_ratios(pieces[Case.READING], pieces[Case.CONTROL])}")
+        _show(case, pieces[case], pieces[cases[0]], batches, bench.delivered[case])
 
 
 class Market:
@@ -163,65 +148,48 @@ class Bench:
         self._processors = processors
 
     async def prepare(self, commands: bytes) -> None:
-        """List the markets, make the recording, and start three gateways with their clients."""
+        """List the markets, and start two gateways with their clients."""
         client, stack, web = self._client, self._stack, self._processors.web
         markets = [Market(client, commands, number, await list_pass(client, number)) for number in (2, 3, 4)]
         self._quiet, self._read, self._left = markets
         confine(self._pids.values(), self._processors.exchange)
-        followers, (address,) = self._cluster.addresses[1:], free_addresses(1)
         for market in markets:  # the nodes take their memory, and the books grow
-            await send_batches(client, await market.take(PIECE + LEAD_IN))
-        async with web_stand_in.recording(followers[0], self._quiet.symbol) as heard:
-            self._recorded = await self._send(self._quiet, {}, RECORDED - PIECE)
-        self._stand_in = Child(web, web_stand_in.main, address, self._quiet.symbol, heard)
-        stack.callback(self._stand_in.close)
-        await self._stand_in.ask(0)
-        self._leavers = Audience(stack, web, followers, self._left.symbol, 0)
-        self._readers = Audience(stack, web, followers, self._read.symbol, CLIENTS)
-        self._control = Audience(stack, web, [address], self._quiet.symbol, CLIENTS)
-        for audience in (self._readers, self._control, self._leavers):
+            await send_batches(client, await market.take(SHORT_PIECE + LEAD_IN))
+        self._leavers = Audience(stack, web, self._cluster.addresses, self._left.symbol, 0)
+        self._readers = Audience(stack, web, self._cluster.addresses, self._read.symbol, CLIENTS)
+        for audience in (self._readers, self._leavers):
             await audience.begin()
 
-    async def measure(self, case: Case, read: Collection[Piece]) -> Piece:
-        """Send a piece; ``read`` are those so far whose clients have read, and tell the pace of the control."""
+    async def measure(self, case: Case, batches: int) -> Piece:
+        """Send a piece of so many batches."""
         match case:
             case Case.ALONE:
-                return await self._send(self._quiet, {})
+                return await self._send(self._quiet, {}, batches)
             case Case.LEFT:
                 async with self._leavers.following():
-                    return await self._send(self._left, self._leavers.pids)
+                    return await self._send(self._left, self._leavers.pids, batches)
             case Case.LONG_HUNG_GATEWAY:
-                return await self._send_beside_hung_gateway()
-            case Case.CONTROL:
-                piece_s = statistics.mean(piece.took_s for piece in read or [self._recorded])
-                return await self._send_beside_recording(piece_s * RECORDED / PIECE)
-        return await self._send_to_readers(case)
+                return await self._send_beside_hung_gateway(batches)
+        return await self._send_to_readers(case, batches)
 
-    async def _send_beside_hung_gateway(self) -> Piece:
+    async def _send_beside_hung_gateway(self, batches: int) -> Piece:
         """A new gateway each time: the nodes forget trades meanwhile, for which it would end its connections."""
         with contextlib.ExitStack() as stack:
-            audience = Audience(stack, self._processors.web, self._cluster.addresses[1:], self._quiet.symbol, 1)
+            audience = Audience(stack, self._processors.web, self._cluster.addresses, self._quiet.symbol, 1)
             await audience.begin()
             async with audience.following():
                 with audience.gateway.hanging():
-                    return await self._send(self._quiet, audience.pids, HUNG_LEAD_IN)
+                    return await self._send(self._quiet, audience.pids, batches, HUNG_LEAD_IN)
 
-    async def _send_beside_recording(self, length_s: float) -> Piece:
-        async with self._control.following(), self._counted(Case.CONTROL, self._control):
-            await self._stand_in.ask(length_s)
-            piece = await self._send(self._quiet, {**self._control.pids, "stand-in": self._stand_in.pid})
-            await self._stand_in.ask(0)
-            await asyncio.sleep(ROUND_S)
-        return piece
-
-    async def _send_to_readers(self, case: Case) -> Piece:
+    async def _send_to_readers(self, case: Case, batches: int) -> Piece:
         """After the piece, all processes go on, and the clients have to get every trade."""
         readers = self._readers
         hung = {Case.HUNG_CLIENTS: readers.clients, Case.HUNG_GATEWAY: readers.gateway}.get(case)
+        lead_in = LONG_LEAD_IN if case is Case.HUNG_CLIENTS else LEAD_IN
         async with readers.following(), self._counted(case, readers) as before:
             trades = before["trades"] - await self._trades()
             with hung.hanging() if hung else contextlib.nullcontext():
-                piece = await self._send(self._read, readers.pids, LONG_LEAD_IN if hung is readers.clients else LEAD_IN)
+                piece = await self._send(self._read, readers.pids, batches, lead_in)
             answered = time.monotonic()
             trades += await self._trades()
             while (got := await readers.got())["trades"] != trades:
@@ -238,8 +206,8 @@ class Bench:
         yield before
         self.delivered[case] += await audience.got() - before
 
-    async def _send(self, market: Market, web: Mapping[str, int], lead_in: int = LEAD_IN) -> Piece:
-        pids, batches = {**self._pids, **web}, await market.take(lead_in + PIECE)
+    async def _send(self, market: Market, web: Mapping[str, int], count: int, lead_in: int = LEAD_IN) -> Piece:
+        pids, batches = {**self._pids, **web}, await market.take(lead_in + count)
         marks: list[Piece] = []
 
         def mark(_answer: object = None) -> None:
@@ -258,25 +226,18 @@ class Bench:
             return int((await MarketDataStub(channel).Totals(TotalsRequest())).trades)
 
 
-def _ratio(pieces: Rounds, others: Rounds, length: Callable[[Piece], float]) -> str:
+def _ratio(pieces: list[Piece], others: list[Piece]) -> str:
     """The throughput of pieces as a part of that of their neighbours: the geometric mean, and its standard error."""
-    logs = [math.log(length(others[number]) / length(piece)) for number, piece in pieces.items()]
+    logs = [math.log(other.took_s / piece.took_s) for piece, other in zip(pieces, others, strict=True)]
     ratio = math.exp(statistics.mean(logs))
     return f"{ratio:.3f} ± {ratio * statistics.stdev(logs) / math.sqrt(len(logs)):.3f}"
 
 
-def _ratios(pieces: Rounds, others: Rounds) -> str:
-    by_clock = _ratio(pieces, others, lambda piece: piece.took_s)
-    by_leader = _ratio(pieces, others, lambda piece: piece.took_s / piece.used_s[_LEADER])
-    return f"{by_clock} by the clock, {by_leader} by the leader's time"
-
-
-def _show(case: Case, rounds: Rounds, alone: Rounds, got: Counter[str]) -> None:
-    pieces = list(rounds.values())
-    messages = len(pieces) * PIECE * BATCH
+def _show(case: Case, pieces: list[Piece], alone: list[Piece], batches: int, got: Counter[str]) -> None:
+    messages = len(pieces) * batches * BATCH
     used = ", ".join(f"{name} {1e6 * sum(p.used_s[name] for p in pieces) / messages:.3f}" for name in pieces[0].used_s)
     rate = messages / sum(piece.took_s for piece in pieces)
-    print(f"  {case} ({len(pieces)} pieces): {rate:,.0f} messages/s, {_ratios(rounds, alone)}")
+    print(f"  {case} ({len(pieces)} pieces): {rate:,.0f} messages/s, {_ratio(pieces, alone)}")
     print(f"    µs of processor time for a message: {used}", flush=True)
     if got:
         late = f", the last ones {got['late_ms'] / len(pieces):.0f} ms after each piece" if got["late_ms"] else ""
