@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias, cast
 import grpc
 
 from matchengine.answers import MAX_MESSAGE_BYTES
+from matchengine.security.background_calls import InBackground
 from matchengine.security.folder import Credentials, TlsFolder
 from matchengine.security.guard import Guard
 from matchengine.security.handshakes import HANDSHAKE_S
@@ -85,16 +86,17 @@ _SERVER_OPTIONS: Final = (
 
 
 def service_channel(
-    address: str, tls: TlsFolder | None = None, max_unread_bytes: int | None = None
+    address: str, tls: TlsFolder | None = None, max_unread_bytes: int | None = None, *, background: bool = False
 ) -> grpc.aio.Channel:
     """A channel to the services of the node at ``address``, for clients and for other nodes.
 
     ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
+    With ``background``, its calls are marked as in :mod:`matchengine.security.background_calls`.
     """
     options = dict(_SERVICE_OPTIONS)
     if max_unread_bytes is not None:
         options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
-    return _channel(address, tuple(options.items()), tls, ANY_NODE)
+    return _channel(address, tuple(options.items()), tls, ANY_NODE, [InBackground()] if background else None)
 
 
 def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, server_id: str = "") -> grpc.aio.Channel:
@@ -107,13 +109,16 @@ def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, s
     return _channel(address, (*_PEER_OPTIONS, (_CONNECT_MS, connect_ms)), tls, host_of(server_id))
 
 
-def _channel(address: str, options: _Options, tls: TlsFolder | None, host: str) -> grpc.aio.Channel:
+def _channel(
+    address: str, options: _Options, tls: TlsFolder | None, host: str, interceptors: list[InBackground] | None = None
+) -> grpc.aio.Channel:
     """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
     if tls is None:
-        return grpc.aio.insecure_channel(address, options=options)
+        return grpc.aio.insecure_channel(address, options=options, interceptors=interceptors)
     own = tls.current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
-    return grpc.aio.secure_channel(address, credentials, (*options, ("grpc.ssl_target_name_override", host)))
+    options = (*options, ("grpc.ssl_target_name_override", host))
+    return grpc.aio.secure_channel(address, credentials, options, interceptors=interceptors)
 
 
 def make_server(open_calls: int = 0) -> grpc.aio.Server:

@@ -253,9 +253,15 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         timeout_s: float = TIMEOUT_S,
         tls: TlsPath = "",
         max_unread_bytes: int | None = None,
+        background: bool = False,
     ) -> None:
         reader = exchange.ExchangeReader(
-            addresses, account=account, timeout_s=timeout_s, tls=tls, max_unread_bytes=max_unread_bytes
+            addresses,
+            account=account,
+            timeout_s=timeout_s,
+            tls=tls,
+            max_unread_bytes=max_unread_bytes,
+            background=background,
         )
         super().__init__(reader)
 

@@ -23,10 +23,11 @@ class Channels:
     """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
 
     When the files in the folder have changed, new calls get new channels, which show the new certificate.
-    For ``max_unread_bytes`` see :func:`matchengine.grpc_endpoints.service_channel`.
+    For ``max_unread_bytes`` and ``background`` see :func:`matchengine.grpc_endpoints.service_channel`.
     """
 
-    def __init__(self, tls: TlsPath = "", max_unread_bytes: int | None = None) -> None:
+    def __init__(self, tls: TlsPath = "", max_unread_bytes: int | None = None, *, background: bool = False) -> None:
+        self._background = background
         self._max_unread_bytes = max_unread_bytes
         self._folder = os.fspath(tls)
         self._tls = TlsFolder(tls) if tls else None
@@ -43,7 +44,8 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            channel = self._channels[address] = service_channel(address, self._tls, self._max_unread_bytes)
+            channel = service_channel(address, self._tls, self._max_unread_bytes, background=self._background)
+            self._channels[address] = channel
         return channel
 
     def tls_context(self) -> ssl.SSLContext | None:

@@ -125,6 +125,9 @@ class ExchangeReader:
 
     With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
     megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
+
+    ``background`` is for a program that polls.  Busy clients of a node then do not give way to its reads, which saves
+    them throughput, and a read takes longer beside them (``docs/security.md``).
     """
 
     def __init__(
@@ -135,10 +138,11 @@ class ExchangeReader:
         timeout_s: float = TIMEOUT_S,
         tls: TlsPath = "",
         max_unread_bytes: int | None = None,
+        background: bool = False,
     ) -> None:
         self.account = account
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls, max_unread_bytes)
+        self._channels = Channels(tls, max_unread_bytes, background=background)
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
         self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)

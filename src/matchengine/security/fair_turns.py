@@ -74,7 +74,7 @@ class FairTurns:
         self._free_turns = 0
 
     async def go_on(self, client: Hashable) -> None:
-        """Wait until a piece may begin that was not asked for, such as a further answer.  It never goes first."""
+        """Wait until a piece may begin that never goes first: a further answer, or a call in the background."""
         if not self._may_go_on(client):
             await self.wait_in_line(client)
 

@@ -17,6 +17,7 @@ from google.protobuf.message import Message
 
 from matchengine.errors import BusyError
 from matchengine.failures import FailureReason, failure_metadata
+from matchengine.security.background_calls import is_in_background
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.caller import CALLER, CLIENT, REQUEST_MEMORY
 from matchengine.security.fair_turns import TURNS, FairTurns
@@ -197,7 +198,10 @@ class Guard:
         TURNS.set(self._turns)
         if wait_s:
             await asyncio.sleep(wait_s)
-        if not self._turns.ask(client):
+        # Reading the metadata takes time, and without a busy client no call goes first.
+        if self._turns.has_busy_client and is_in_background(call.context):
+            await self._turns.go_on(client)
+        elif not self._turns.ask(client):
             await self._turns.wait_in_line(client)
 
 

@@ -36,7 +36,7 @@ class ClusterWatch:
 
     def __init__(self, addresses: Sequence[str], tls: TlsPath) -> None:
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls)
+        self._channels = Channels(tls, background=True)
         self._admin = Admin(self._channels)
         self._subscribers: set[Subscriber] = set()
         self._watching: asyncio.Task[None] | None = None

@@ -47,6 +47,8 @@ class WebGateway:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.reader = ExchangeReader(settings.addresses, tls=settings.tls, max_unread_bytes=GATEWAY_UNREAD_BYTES)
+        #: For the reads of each second, for which no request waits.
+        self._background = ExchangeReader(settings.addresses, tls=settings.tls, background=True)
         self.orders = OrderSession(settings.addresses, settings.tls)
         self.cluster = ClusterWatch(settings.addresses, settings.tls)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
@@ -59,7 +61,7 @@ class WebGateway:
         self._looked_s = -_LOOK_AGAIN_S
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return TradeFeed(self.reader, self._known(symbol))
+        return TradeFeed(self.reader, self._background, self._known(symbol))
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return BookFeed(self.reader, symbol)
@@ -73,6 +75,7 @@ class WebGateway:
         await asyncio.gather(self.trades.close(), self.books.close(), self.accounts.close(), self.cluster.close())
         await self.orders.close()
         await self.reader.close()
+        await self._background.close()
 
     # --- markets ---------------------------------------------------------------------------
 

@@ -34,6 +34,7 @@ _SECOND_NS: Final = 1_000_000_000
 _MOST_CANDLES: Final = 100
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"
+_TICKERS: Final = frozenset(("ticker", "miniTicker"))
 #: Streams of the best levels, with the number of levels.
 _LEVELS: Final = {"depth5": 5, "depth10": 10, "depth20": 20}
 
@@ -56,15 +57,17 @@ def _by_second(trades: list[TradeRow]) -> Iterator[tuple[int, list[TradeRow]]]:
 class TradeFeed(SharedFeed):
     """The latest trades of a market, and its candles.
 
-    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.  ``background``
+    makes the read of each second that candles and tickers need.
     """
 
-    def __init__(self, reader: ExchangeReader, market: Market) -> None:
+    def __init__(self, reader: ExchangeReader, background: ExchangeReader, market: Market) -> None:
         super().__init__()
         self.market = market
         self.trades: deque[TradeRow] = deque(maxlen=MOST_TRADES)
         self.candles = Candles()
         self._reader = reader
+        self._background = background
         self._told_ms = now_ms()
         self._news = asyncio.Event()
 
@@ -122,14 +125,18 @@ class TradeFeed(SharedFeed):
         while True:
             await asyncio.sleep(_TICK_S)
             now = now_ms()
-            if any(stream.startswith(KLINE) for stream in self.streams):
+            if any(stream.startswith(KLINE) or stream in _TICKERS for stream in self.streams):
+                found = await self._background.depth(self.market.symbol, 1)
                 # Candles are told as complete only once, and trades from before their end may still be on their way.
-                await self.catch_up()
+                await self.reach(found.sequence)
+                self._tell_tickers(found, now)
             self._tell_candles(now)
-            if {"ticker", "miniTicker"} & set(self.streams):
-                row = await self.day()
-                self.publish("ticker", answers.day_event, row, now)
-                self.publish("miniTicker", answers.short_day_event, row, now)
+
+    def _tell_tickers(self, found: pb.DepthResponse, now: int) -> None:
+        if not _TICKERS.isdisjoint(self.streams):
+            row = self._day(found)
+            self.publish("ticker", answers.day_event, row, now)
+            self.publish("miniTicker", answers.short_day_event, row, now)
 
     def _tell_candles(self, now: int) -> None:
         """Tell the candles of now, and once more those that have ended since the last time."""
@@ -143,8 +150,10 @@ class TradeFeed(SharedFeed):
 
     async def day(self) -> dict[str, Any]:
         """The last 24 hours and the best prices."""
+        return self._day(await self._reader.depth(self.market.symbol, 1))
+
+    def _day(self, found: pb.DepthResponse) -> dict[str, Any]:
         symbol, now = self.market.symbol, now_ms()
-        found = await self._reader.depth(symbol, 1)
         best = answers.best_prices(symbol, answers.pairs(found.bids), answers.pairs(found.asks))
         since = now - DAY_MS
         last = self.trades[-1] if self.trades else None

@@ -122,7 +122,7 @@ class SharedFeed(ABC):
         """Wait until the feed has everything that the exchange has done before this call."""
         self._callers += 1
         try:
-            await self._reach(await asyncio.shield(self._shared_read()))
+            await self.reach(await asyncio.shield(self._shared_read()))
         finally:
             self._callers -= 1
 
@@ -143,7 +143,8 @@ class SharedFeed(ABC):
         if not read.cancelled():
             read.exception()  # it would be logged if all its callers have given up
 
-    async def _reach(self, newest: int) -> None:
+    async def reach(self, newest: int) -> None:
+        """Wait until the feed has come to a sequence that the exchange has had; ApiError if that takes too long."""
         now_s = asyncio.get_running_loop().time
         began_s = now_s()
         try:

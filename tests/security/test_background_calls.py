@@ -1,0 +1,80 @@
+"""Busy clients do not give way to calls for which nobody waits."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.cluster.processes import free_addresses
+from matchengine.config import NodeConfig
+from matchengine.errors import RefusedError
+from matchengine.exchange_machine import RecordedExchange
+from matchengine.runtime.raft_node import RaftNode
+from matchengine.service import exchange_services, serve
+from matchengine.sessions import SessionMachine
+
+
+@asynccontextmanager
+async def busy_node(folder, tls="", client_tls="", **settings):
+    """The address of a node whose loop is taken by one client, and the list of calls that have gone first."""
+    (address,) = free_addresses(1)
+    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=tls, **settings)
+    node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
+    await node.start()
+    try:
+        async with ExchangeClient(address, tls=client_tls) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+        gone_first = []
+        use = node.turns._use
+        use.peak, use.most, use.begin = 1.0, lambda _now: 1.0, lambda _client, _now: 0.0
+        node.turns._go_first = lambda client, _now: gone_first.append(client)
+        yield address, gone_first
+    finally:
+        await node.stop()
+
+
+def test_only_a_read_for_which_somebody_waits_goes_first(certificates, engine, tmp_path):
+    ours = certificates / "ours"
+
+    async def scenario():
+        async with busy_node(tmp_path, ours / "a", ours / "ada", **engine) as (address, gone_first):
+            async with ExchangeReader(address, tls=ours / "vera", background=True) as reader:
+                assert (await reader.depth("ACME")).index
+                with pytest.raises(RefusedError, match="is not listed"):
+                    await reader.depth("NONE")
+            assert gone_first == []
+            async with ExchangeReader(address, tls=ours / "vera") as reader:
+                await reader.depth("ACME")
+            assert gone_first == ["viewer vera"]
+
+    asyncio.run(asyncio.wait_for(scenario(), 60))
+
+
+def test_nothing_that_a_web_gateway_asks_each_second_goes_first(tmp_path, monkeypatch):
+    pytest.importorskip("starlette", reason="the web gateway's packages are not installed")
+    from matchengine.web import cluster_watch, market_feeds
+    from matchengine.web.gateway import Settings, WebGateway
+
+    monkeypatch.setattr(market_feeds, "_TICK_S", 0.01)
+    monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0.01)
+
+    async def scenario():
+        async with busy_node(tmp_path) as (address, gone_first):
+            gateway = WebGateway(Settings([address], None))
+            await gateway.markets()
+            feed = gateway.trades.get("ACME")
+            while len(gone_first) < 2:  # noqa: ASYNC110 - no event tells that the stream of trades has begun
+                await asyncio.sleep(0.01)
+            told = {name: asyncio.Queue() for name in ("ticker", "kline_1m", "nodes")}
+            for stream in ("ticker", "kline_1m"):
+                feed.subscribe(stream, told[stream].put_nowait)
+            gateway.cluster.subscribe(told["nodes"].put_nowait)
+            for name in ("ticker", "nodes") * 3:
+                await told[name].get()
+            await gateway.close()
+            assert len(gone_first) == 2
+
+    asyncio.run(asyncio.wait_for(scenario(), 60))
