@@ -30,8 +30,8 @@ def fetch() -> None:
             done.write_text(wanted)
 
 
-def client_command(*arguments: str) -> list[str]:
-    """The command of the client; without Java a test is skipped, or fails where Java is required."""
+def java_command(program: str) -> list[str]:
+    """The command of a program in SOURCES; without Java a test is skipped, or fails where Java is required."""
     reason = "Java or Maven is not installed; they run QuickFIX/J"
     if shutil.which("java") and shutil.which("mvn"):
         try:
@@ -46,8 +46,7 @@ def client_command(*arguments: str) -> list[str]:
                 "-XX:+UseSerialGC",
                 "-cp",
                 f"{FETCHED}/*",
-                str(SOURCES / "Trader.java"),
-                *arguments,
+                str(SOURCES / program),
             ]
     if os.environ.get("MATCHENGINE_REQUIRE_JAVA") == "1":
         pytest.fail(reason)

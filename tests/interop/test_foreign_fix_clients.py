@@ -1,9 +1,11 @@
-"""Other FIX libraries trade through two gateways, while the leader and one of them are killed."""
+"""Other FIX libraries accept all answers, and trade through two gateways while the leader and one are killed."""
 
 from __future__ import annotations
 
 import asyncio
 import re
+import subprocess
+import time
 from asyncio.subprocess import PIPE
 
 import pytest
@@ -12,7 +14,9 @@ from tests.docs.page_blocks import run_by
 
 from go_programs import module_folder
 from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
-from quickfixj import client_command
+from matchengine.fix.codec import frame, pack
+from matchengine.fix.times import format_time
+from quickfixj import java_command
 
 pytestmark = pytest.mark.integration
 
@@ -36,7 +40,7 @@ SocketConnectPort1={port_1}
 def program(request):
     """The command of a client and its data dictionary; both clients take the same settings and print the same lines."""
     if request.param == "quickfixj":
-        return client_command(), "FIX44.xml"
+        return java_command("Trader.java"), "FIX44.xml"
     folder = request.getfixturevalue("go_programs")["quickfixgo"]
     return [str(folder / "quickfixgo")], module_folder("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
 
@@ -104,3 +108,56 @@ def numbers_of_trader(folder):
     """The numbers of the next messages from and to the client, as its library has saved them."""
     files = [next((folder / "store").glob(f"*.{side}seqnums")) for side in ("sender", "target")]
     return [int(re.search(rb"\d+", file.read_bytes())[0]) for file in files]
+
+
+def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
+    """A client rejects a message that its dictionary does not allow, and its application never sees it."""
+    command, answers = java_command("Validator.java"), []
+
+    async def scenario(cluster, gateway):
+        async with ExchangeClient(cluster.addresses, account=2) as client:
+            await client.set_rules("ACME", positions=True)
+            await client.new_order("ACME", SELL, "9", "100", cl_ord_id="offer")
+        alice = await gateway.client("ALICE")
+        await asyncio.to_thread(ask_for_everything, alice)
+        answers.extend(alice.messages)
+
+    run(tmp_path, 1, scenario)
+    assert {answer.type for answer in answers} == {*"389WXYfjry", "AE", "AO", "AP", "AQ"}
+    lines = b"\n".join(frame(answer.type, pack(answer.fields)) for answer in answers)
+    verdicts = subprocess.run(command, input=lines, capture_output=True, check=True).stdout.decode().splitlines()
+    assert verdicts == ["valid"] * len(answers)
+
+
+def ask_for_everything(alice):
+    now, acme, buy = (60, format_time(time.time_ns())), (55, "ACME"), (54, 1)
+    order, market = [acme, buy, now, (38, 3)], [(264, 0), (265, 1), (267, 2), (269, 1), (269, "B"), (146, 1)]
+    requests = [
+        # How many answers come, the type, and the fields.
+        (1, "D", (11, "stop"), *order, (40, 3), (99, 100)),
+        (4, "D", (11, "market"), *order, (40, 1)),
+        (1, "D", (11, "iceberg"), *order, (40, 2), (44, 99), (111, 1), (59, 6), (432, "20991231")),
+        (1, "D", (11, "trail"), *order, (40, "P"), (18, "a"), (211, 50), (836, 1)),
+        (1, "D", (11, "peg"), *order, (40, "P"), (18, "M")),
+        (1, "D", (11, "bad"), *order, (40, 2), (44, "0.001")),
+        (1, "D", (11, "incomplete")),
+        (1, "G", (11, "higher"), (41, "iceberg"), *order, (40, 2), (44, "99.5")),
+        (1, "F", (11, "cancel"), (41, "none"), *order),
+        (1, "H", (11, "none"), acme, buy),
+        (3, "AF", (584, "all"), (585, 7)),
+        (1, "AF", (584, "none"), (585, 1), (55, "NONE")),
+        (3, "AD", (568, "all"), (569, 0)),
+        (2, "AN", (710, "all"), (724, 0), (1, 1), (581, 1), (715, "20261226"), now),
+        (1, "x", (320, "all"), (559, 4)),
+        (1, "e", (324, "now"), acme, (263, 0)),
+        (1, "E", (66, "list")),
+        (1, "V", (262, "none"), (263, 0), *market, (55, "NONE")),
+        (1, "V", (262, "levels"), (263, 0), *market, acme),
+        (2, "V", (262, "orders"), (263, 1), (266, "N"), *market, acme),
+        (1, "q", (11, "wrong"), (530, 1), now),
+        (4, "q", (11, "all"), (530, 7), now),
+        (2, "D", (11, "sale"), acme, (54, 2), now, (38, 1), (40, 2), (44, 101)),
+    ]
+    for count, kind, *fields in requests:
+        alice.send(kind, *fields)
+        alice.expect(count)

@@ -41,6 +41,8 @@ _ORDER_REASONS: Final = {
 _CANCEL_REASONS: Final = {"UNKNOWN_ORDER": 1, "DUPLICATE_CL_ORD_ID": 6}
 _TOO_LATE: Final = 0
 _OTHER: Final = 99
+#: MassCancelRejectReason (532); any other is 0, "not supported".  Clients reject 99, as the field is one character.
+_MASS_CANCEL_REASONS: Final = {"UNKNOWN_INSTRUMENT": 1, "INSTRUMENT_DELISTED": 1}
 
 #: Of an average price, which seldom ends by itself.
 _AVERAGE_DECIMALS: Final = 10
@@ -237,12 +239,13 @@ def rejected_change(message: Message, order: pb.OrderResponse | None, reason: st
 
 def mass_canceled(message: Message, count: int | None, reason: str, exec_id: str, now: int) -> Body:
     """The OrderMassCancelReport, without a count if that is not known; with a ``reason``, the request was rejected."""
+    rejection: Body = [(532, _MASS_CANCEL_REASONS.get(reason, 0)), (58, reason)]
     return [
         (37, exec_id),
         (11, message.get(11)),
         (530, message.get(530)),
         (531, "0" if reason else message.get(530)),
-        *([(532, _OTHER), (58, reason)] if reason else [] if count is None else [(533, count)]),
+        *(rejection if reason else [] if count is None else [(533, count)]),
         *((tag, message.get(tag)) for tag in (55, 54) if message.get(tag)),
         (60, format_time(now)),
     ]
