@@ -149,6 +149,20 @@ def test_only_messages_of_the_application_are_sent_again():
     assert found == ["4 1 Y 3", "8 3 Y first", "8 4 Y second", "4 5 Y 6"]
 
 
+@pytest.mark.parametrize(
+    ("expected", "answers"),
+    [(2, ["A 3", "8 2 trade", "4 3 4"]), (3, ["A 3"]), (4, ["5 3"])],
+    ids=["lower", "next", "higher"],
+)
+def test_a_logon_may_name_the_number_that_the_client_expects(expected, answers):
+    line = Line()
+    line.session.disconnected("gone")
+    line.session.send("8", [(17, "trade")], line.now, is_kept=True)
+    later = Line(line.session, logs_on=False)
+    assert later.say("A", 2, (98, 0), (108, 30), (789, expected), shown=[17, 36]) == answers
+    assert later.is_over == (expected == 4)
+
+
 def test_a_reject_is_sent_again():
     """The client may have lost its connection before it came, and would wait for an answer to its order for ever."""
     line = Line()

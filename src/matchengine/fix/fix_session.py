@@ -176,9 +176,18 @@ class FixSession:
         if number < self.next_in:
             self._end_too_low(number, now)
             return
+        own = self.next_out
+        expected = int(logon.get(789) or own)
+        if expected > own:
+            self.log_out(f"NextExpectedMsgSeqNum too high, expecting at most {own} but received {expected}", now)
+            self.is_connected = False
+            return
         self._heartbeat = int(logon.get(108)) * SECOND
         answer = [(98, "0"), (108, logon.get(108))]
         self.send(LOGON, [*answer, (141, "Y")] if resets else answer, now)
+        # A side that has named the number which it expects sends no ResendRequest.
+        if expected < own:
+            self._send_again(max(1, expected), own, now)
         if number == self.next_in:
             self.next_in += 1
         else:

@@ -76,6 +76,7 @@ FIELDS: Final = {
     585: one_of("1 7"),
     715: DATE,
     724: one_of("0"),
+    789: WHOLE,
     835: one_of("0 1"),
     836: one_of("0 1"),
     8013: FLAG,
@@ -92,7 +93,7 @@ SESSION: Final = {
     "3": Layout((45,), frozenset({58, 371, 372, 373})),
     "4": Layout((36,), frozenset({123})),
     "5": Layout(optional=frozenset({58})),
-    "A": Layout((98, 108), frozenset({141, 383, 8013})),
+    "A": Layout((98, 108), frozenset({141, 383, 789, 8013})),
 }
 
 #: Orders and what can be done with them.
