@@ -123,7 +123,7 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
         answers.extend(alice.messages)
 
     run(tmp_path, 1, scenario)
-    assert {answer.type for answer in answers} == {*"389WXYfjry", "AE", "AO", "AP", "AQ"}
+    assert {answer.type for answer in answers} == {*"389SWXYfjry", "AE", "AO", "AP", "AQ"}
     lines = b"\n".join(frame(answer.type, pack(answer.fields)) for answer in answers)
     verdicts = subprocess.run(command, input=lines, capture_output=True, check=True).stdout.decode().splitlines()
     assert verdicts == ["valid"] * len(answers)
@@ -148,6 +148,7 @@ def ask_for_everything(alice):
         (1, "AF", (584, "none"), (585, 1), (55, "NONE")),
         (3, "AD", (568, "all"), (569, 0)),
         (2, "AN", (710, "all"), (724, 0), (1, 1), (581, 1), (715, "20261226"), now),
+        (1, "R", (131, "both"), (146, 1), acme, (38, 1)),
         (1, "x", (320, "all"), (559, 4)),
         (1, "e", (324, "now"), acme, (263, 0)),
         (1, "E", (66, "list")),

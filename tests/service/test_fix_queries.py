@@ -144,6 +144,20 @@ async def test_positions(asking):
         assert await asker.hear(3, 727, 728, 55, 704, 705, 708) == ["AO 1 0", "AP 1 0 ACME 0.3 0.0 -0.300", "AO 0 2"]
 
 
+async def test_the_price_of_a_quantity(asking):
+    async with asking() as asker:
+        await asker.exchange.new_order("ACME", BUY, "0.5", "0.50", cl_ord_id=2)
+        asker.alice.send("R", (131, "sale"), (146, 1), ACME, (54, 2), (38, "1"))
+        asker.alice.send("R", (131, "both"), (146, 1), ACME, (38, "2"))
+        sale, both = await asyncio.to_thread(asker.alice.expect, 2)
+        assert [sale.get(tag) for tag in (131, 132, 134, 133, 135)] == ["sale", "0.85", "1.0", "", ""]
+        assert [both.get(tag) for tag in (131, 132, 134, 133, 135)] == ["both", "0.7916666667", "1.2", "", "0.0"]
+        one = (38, "1")
+        for wrong in ([ACME], [(55, "NONE"), one], [ACME, (38, "0.01")], [ACME, (38, "-1")], [ACME, one, ACME, one]):
+            asker.alice.send("R", (131, "wrong"), (146, [tag for tag, _ in wrong].count(55)), *wrong)
+            assert await asker.hear(1, 372) == ["j R"]
+
+
 async def test_the_status_of_an_instrument(asking):
     async with asking() as asker:
         tags = (324, 625, 326, 330, 331, 332, 31)

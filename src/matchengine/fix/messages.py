@@ -29,12 +29,14 @@ _NOTES: Final = frozenset({1, 21, 58, 63, 64, 75, 100, 114, 528, 581})
 #: The groups of a MarketDataRequest: the tag of the count, and what each entry has.
 ENTRY_TYPES: Final = (267, Group(269))
 SYMBOLS: Final = (146, Group(55, _INSTRUMENT))
+#: The group of a QuoteRequest.
+QUOTED: Final = (146, Group(55, _INSTRUMENT | {38, 54, 60}))
 
 #: Names that go to the exchange or into answers, which are kept; no valid one is longer.
 _NAME: Final = at_most(64)
 
 FIELDS: Final = {
-    **dict.fromkeys((11, 41, 55, 115, 116, 128, 129, 144, 145, 262, 320, 324, 568, 581, 584, 710, 790), _NAME),
+    **dict.fromkeys((11, 41, 55, 115, 116, 128, 129, 131, 144, 145, 262, 320, 324, 568, 581, 584, 710, 790), _NAME),
     7: WHOLE,
     16: WHOLE,
     18: Format("[6aRPM]|6 [RPM]|[RPM] 6", WRONG_VALUE),
@@ -105,12 +107,13 @@ ORDERS: Final = {
     "q": Layout((11, 530, 60), _INSTRUMENT | {1, 54, 55, 58}),
 }
 
-#: Questions with many answers: instruments, open orders, trades and positions.
+#: Questions: instruments, open orders, trades, positions, and the price of a quantity.
 QUERIES: Final = {
     "x": Layout((320, 559), _INSTRUMENT | {55, 58, 263}),
     "AF": Layout((584, 585), _INSTRUMENT | {1, 54, 55}, _PARTIES),
     "AD": Layout((568, 569), _INSTRUMENT | {11, 37, 54, 55, 58, 263}, _PARTIES),
     "AN": Layout((710, 724, 1, 581, 715, 60), _INSTRUMENT | {55, 58, 263}, _PARTIES),
+    "R": Layout((131, 146), frozenset({58}), dict([QUOTED])),
 }
 
 #: What a client can subscribe to.

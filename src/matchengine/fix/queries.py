@@ -1,4 +1,4 @@
-"""Answers the questions of a client about instruments, and about the orders, trades and positions of its account.
+"""Answers the questions of a client about instruments and prices, and about its orders, trades and positions.
 
 Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MOST_ANSWERS
 answers, because they are sent together and a client may leave only so much unread.  For the same reason, a client that
@@ -9,18 +9,23 @@ from __future__ import annotations
 
 import time
 from contextlib import aclosing
+from decimal import Decimal
 from typing import Final
 
 from matchengine.client.exchange import ExchangeReader
+from matchengine.errors import RefusedError
 from matchengine.fix import reports
 from matchengine.fix.codec import Message
+from matchengine.fix.dictionary import entries
 from matchengine.fix.execution import MessageExecutor, OutgoingMessage
 from matchengine.fix.fix_session import BUSINESS_REJECT, business_reject
+from matchengine.fix.messages import QUOTED
 from matchengine.fix.orders import check_account
 from matchengine.fix.reports import Body
 from matchengine.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 
+_QUOTE: Final = "S"
 _SECURITY_LIST: Final = "y"
 _POSITIONS_ACK: Final = "AO"
 _POSITION_REPORT: Final = "AP"
@@ -33,6 +38,10 @@ _FRAGMENT: Final = 100
 #: SecurityRequestResult (560) and PosReqResult (728).
 _VALID: Final = 0
 _NOTHING_FOUND: Final = 2
+#: QuoteType (537).
+_INDICATIVE: Final = 0
+#: By the client's Side (54): that of the exchange, and the tags of price and size.  A buyer gets an offer.
+_QUOTED_SIDES: Final = {"1": (pb.SIDE_BUY, 133, 135), "2": (pb.SIDE_SELL, 132, 134)}
 
 
 class Queries:
@@ -54,7 +63,13 @@ class Queries:
             return _refusal(request, "this request has no subscription: SubscriptionRequestType(263) has to be 0")
         if (request.get(585) == "1" or request.get(559) == "0") and not request.get(55):
             return _refusal(request, "Symbol(55) is missing")
-        answer = {"x": self._instruments, "AF": self._orders, "AD": self._trades, "AN": self._positions}[request.type]
+        answer = {
+            "x": self._instruments,
+            "AF": self._orders,
+            "AD": self._trades,
+            "AN": self._positions,
+            "R": self._quote,
+        }[request.type]
         return await answer(request)
 
     async def _instruments(self, request: Message) -> list[OutgoingMessage]:
@@ -119,6 +134,22 @@ class Queries:
             body: Body = [(721, self._executor.new_id()), (715, today), *shared, *_position(position)]
             answers.append(OutgoingMessage(_POSITION_REPORT, body))
         return answers
+
+    async def _quote(self, request: Message) -> list[OutgoingMessage]:
+        """The average price of a quantity in the book, on one side or on both."""
+        if len(entries(request, *QUOTED)) != 1 or not request.get(38):
+            return _refusal(request, "a QuoteRequest has one Symbol(55), with an OrderQty(38)")
+        symbol = request.get(55)
+        body: Body = [(131, request.get(131)), (117, self._executor.new_id()), (537, _INDICATIVE), (55, symbol)]
+        for side, price_tag, size_tag in (_QUOTED_SIDES[each] for each in request.get(54) or "12"):
+            try:
+                found = await self._reader.quote(symbol, side, request.get(38))
+            except RefusedError as error:
+                return _refusal(request, str(error))
+            body.append((size_tag, found.filled_quantity))
+            if Decimal(found.filled_quantity):
+                body.append((price_tag, reports.average_price(Decimal(found.amount), found.filled_quantity)))
+        return [OutgoingMessage(_QUOTE, body)]
 
 
 async def trades_up_to(reader: ExchangeReader, last: int, count: int) -> tuple[int, list[pb.Report]]:

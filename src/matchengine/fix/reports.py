@@ -172,14 +172,19 @@ class OrderReports:
         if order_id not in self._amounts:
             return self._ended.get(order_id) or self._ended_before.get(order_id)
         quantity, amount = self._amounts[order_id]
-        # The highest price has 19 digits, to which the decimals come: more than Decimal takes by default.
-        with localcontext(prec=60):
-            return Traded(quantity, f"{round(amount / Decimal(quantity), _AVERAGE_DECIMALS).normalize():f}")
+        return Traded(quantity, average_price(amount, quantity))
 
     def forget(self) -> None:
         """Forget what is known of the orders, because some reports were missed."""
         for known in (self._amounts, self._ended, self._ended_before, self.sent):
             known.clear()
+
+
+def average_price(amount: Decimal, quantity: str) -> str:
+    """The price at which a quantity above 0 is worth ``amount``."""
+    # The highest price has 19 digits, to which the decimals come: more than Decimal takes by default.
+    with localcontext(prec=60):
+        return f"{round(amount / Decimal(quantity), _AVERAGE_DECIMALS).normalize():f}"
 
 
 def exec_id(report: pb.Report, position: int) -> str:
