@@ -23,7 +23,7 @@ class Block:
 
     Without a language it is an example, in which figures may be others.
 
-    ``mark`` is the comment in the line above it: ``<!-- not run: REASON -->`` or ``<!-- run by FILE -->``.
+    ``mark`` is the comment in the line above it: ``run by FILE``, ``quoted from FILE`` or ``drawing``.
     """
 
     page: str

@@ -40,13 +40,15 @@ def test_a_command_that_is_none_would_be_noticed():
         app.parse_args(shlex.split("submit ACME buy 1 --prise 2"), print_error=False, exit_on_error=False)
 
 
-def test_blocks_that_are_not_run_have_a_reason():
-    """tests/integration/test_page_sessions.py runs all others."""
+def test_every_block_is_checked_unless_it_is_a_drawing():
+    """tests/integration/test_page_sessions.py runs the commands and programs that have no mark."""
     blocks = [block for page in PAGES for block in blocks_of(page)]
-    marks = [block.mark for block in blocks if block.mark]
-    assert [mark for mark in marks if not mark.startswith(("not run: ", "run by "))] == []
-    unlabelled = [block for block in blocks if not block.language and re.match("make |matchengine ", block.text)]
-    assert unlabelled == []
+    marks = [block.mark for block in blocks if block.mark and (block.mark, block.language) != ("drawing", "")]
+    assert [mark for mark in marks if not mark.startswith(("quoted from ", "run by "))] == []
+    others = {block.page for block in blocks if not block.mark and block.language not in ("bash", "sh", "python")}
+    # Their examples are read by tests/exchange/test_worked_examples.py and tests/docs/test_protocol_page.py.
+    assert others == {"docs/matching.md", "docs/protocol.md"}
+    assert [block for block in blocks if not block.language and re.match("make |matchengine ", block.text)] == []
 
 
 def test_the_file_that_a_mark_names_reads_the_blocks_of_that_page():
@@ -54,12 +56,13 @@ def test_the_file_that_a_mark_names_reads_the_blocks_of_that_page():
         assert f'run_by(__file__, "{block.page}")' in (ROOT / block.mark.split()[2]).read_text(), block
 
 
-def test_the_examples_of_style_are_in_the_source():
-    for block in blocks_of(ROOT / "docs" / "style.md"):
-        if block.language == "python":
-            source = (ROOT / block.mark.split()[-1]).read_text()
-            shown = block.text.strip().removesuffix('"""')
-            assert " ".join(shown.split()) in " ".join(source.split())
+def test_excerpts_are_in_their_source():
+    excerpts = [block for page in PAGES for block in blocks_of(page) if block.mark.startswith("quoted from ")]
+    assert excerpts
+    for block in excerpts:
+        source = (ROOT / block.mark.split()[-1]).read_text()
+        shown = block.text.strip().removesuffix('"""')
+        assert " ".join(shown.split()) in " ".join(source.split())
 
 
 def anchors(page):

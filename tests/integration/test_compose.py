@@ -1,4 +1,4 @@
-"""The commands of ``ops/compose.yaml``, run as processes of this machine: there, each has a container."""
+"""The commands of ``ops/compose.yaml``, run as processes of this machine, and on request in their containers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from tests.docs.page_blocks import ROOT, blocks_of
+from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import COMMAND, ENVIRONMENT, until
 
 from matchengine.cluster.processes import free_addresses
@@ -116,13 +116,7 @@ def test_the_services_come_up_and_there_is_a_market(run):
         "MATCHENGINE_TLS": run.local("/certs/operator"),
     }
     assert [run(found["setup"], **environment).wait() for _ in range(2)] == [0, 0]
-
-    def market():
-        address = f"http://{run.local('0.0.0.0:8080')}/api/v3/exchangeInfo"
-        with suppress(OSError), urllib.request.urlopen(address, timeout=5) as page:
-            return [each["baseAsset"] for each in json.load(page)["symbols"]]
-
-    assert until(market, "the gateway knows the instruments") == ["ACME"]
+    assert until(lambda: markets_at(run.local("0.0.0.0:8080")), "the gateway knows the instruments") == ["ACME"]
     _, status, make_key = shown_commands()
     assert run(status.partition(" exec node1 matchengine ")[2].split()).wait() == 0
     assert run(make_key.partition(" exec web matchengine ")[2].split(), folder="data").wait() == 0
@@ -130,9 +124,14 @@ def test_the_services_come_up_and_there_is_a_market(run):
     assert key.account == 7
 
 
+def markets_at(address):
+    with suppress(OSError), urllib.request.urlopen(f"http://{address}/api/v3/exchangeInfo", timeout=5) as page:
+        return [each["baseAsset"] for each in json.load(page)["symbols"]]
+
+
 def shown_commands():
     """Those of docs/operations.md for Docker."""
-    return [block.text for block in blocks_of(ROOT / "docs" / "operations.md") if block.text.startswith("docker ")]
+    return [block.text.strip() for block in run_by(__file__, "docs/operations.md")]
 
 
 def test_docker_compose_takes_the_file():
@@ -141,3 +140,26 @@ def test_docker_compose_takes_the_file():
     *command, up = shown_commands()[0].split()
     done = subprocess.run([*command, "config", "--quiet"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert (up, done.returncode, done.stderr) == ("up", 0, "")
+
+
+@pytest.mark.skipif(
+    os.environ.get("MATCHENGINE_CONTAINERS") != "1",
+    reason="it needs a Docker engine, images from the network, and the file's ports; MATCHENGINE_CONTAINERS=1 runs it",
+)
+@pytest.mark.timeout(1800)
+def test_the_containers_come_up_and_there_is_a_market():
+    # Under the file's own name, the end of the test would remove the volumes of a user's cluster.
+    environment = {**os.environ, "COMPOSE_PROJECT_NAME": "matchengine-test"}
+
+    def done(command):
+        options = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "text": True}
+        return subprocess.run(command.split(), cwd=ROOT, env=environment, check=False, **options)
+
+    up, status, make_key = shown_commands()
+    try:
+        assert done(f"{up} --detach").returncode == 0
+        assert until(lambda: markets_at("127.0.0.1:8080"), "the gateway knows the instruments") == ["ACME"]
+        until(lambda: "3 voters, quorum 2; 3 answer" in done(status).stdout, "all nodes answer")
+        assert "secret" in done(make_key).stdout.lower()
+    finally:
+        done(f"{up.removesuffix('up')} down --volumes")

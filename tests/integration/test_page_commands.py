@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shutil
+import subprocess
 from dataclasses import replace
 
 import pytest
 from page_session import FIRST
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
+from tests.integration.conftest import until
 
 from matchengine.sync import ExchangeClient
 from missing import skip_unless_required, slow_page
@@ -16,7 +20,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 
 def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
-    show_log, start_again, close = run_by(__file__, "docs/operations.md")
+    _, show_log, start_again, close = run_by(__file__, "docs/operations.md")
     node = start_node("nodeA", "--bootstrap").leads()
     with ExchangeClient(node.address, name="desk-7") as desk, ExchangeClient(node.address, name="other") as other:
         desk.add_instrument("ACME", "0.01", "1")
@@ -62,8 +66,32 @@ def test_simulations_hold(run_blocks):
 
 @slow_page
 def test_the_longer_tests_pass(run_blocks):
-    campaign, batches = run_by(__file__, "docs/testing.md")
+    campaign, batches, _ = run_by(__file__, "docs/testing.md")
     run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
+
+
+@slow_page
+def test_the_long_run_under_sanitizers_would_begin():
+    """It takes minutes, and ``.ci/run`` runs the same test with fewer seeds.  Here pytest only prepares it."""
+    *_, block = run_by(__file__, "docs/testing.md")
+    environment = {name: value for name, value in os.environ.items() if name != "MATCHENGINE_SANITIZE"}
+    script = block.changed({"-m pytest": "-m pytest --setup-only"}).text
+    printed = subprocess.check_output(["bash", "-euc", script], cwd=ROOT, env=environment, text=True)
+    assert "::test_the_compiled_kernel_keeps_to_its_memory" in printed
+    assert "skipped" not in printed
+
+
+@slow_page
+def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
+    block, *_ = run_by(__file__, "docs/operations.md")
+    leader, follower = start_node("nodeA", "--bootstrap").leads(), start_node("nodeB", "--log", "json")
+    until(follower.role, "the second node answers")
+    assert matchengine("member", "add", "nodeB", follower.address, "--addresses", leader.address).code == 0
+    shown = json.loads(block.changed({FIRST: leader.address}).text)
+    lines = until(lambda: [line for line in follower.log.read_text().splitlines() if shown["event"] in line], "a line")
+    logged = json.loads(lines[0])
+    others = {"time": logged["time"], "term": logged["term"]}
+    assert logged == shown | others | {"fields": shown["fields"] | {"term": logged["fields"]["term"]}}
 
 
 @slow_page

@@ -10,9 +10,11 @@ import subprocess
 import sys
 import urllib.request
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from page_session import says
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
 
@@ -60,8 +62,10 @@ def content_of(address):
 
 
 def test_the_demonstrations_run(reader):
-    (demo,) = run_by(__file__, "README.md")
-    assert printed(reader, demo.text).splitlines()[-1].endswith("lost 0, doubled 0, state hashes agree: yes")
+    demo, shown = run_by(__file__, "README.md")
+    lines = printed(reader, demo.text)
+    assert says(lines, replace(demo, output=shown.text, is_example=True)), lines
+    assert lines.splitlines()[-1] == shown.text.splitlines()[-1]
     notebook, _ = run_by(__file__, "docs/data.md")
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
         try:
@@ -70,6 +74,16 @@ def test_the_demonstrations_run(reader):
             assert b"From a cluster to a chart" in until(lambda: content_of(address), "Jupyter listens")
         finally:
             os.killpg(shell.pid, signal.SIGKILL)
+
+
+def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader):
+    """They use the environment of this test.  ``.ci/run`` has run the checks already, which take minutes."""
+    (block,) = run_by(__file__, "CONTRIBUTING.md")
+    block = block.changed(
+        {"make check ": "make check --dry-run ", "make test  ": "make test TESTS=tests/house/test_names.py WORKERS=0 "}
+    )
+    installed = f"mkdir .venv; ln -s {sys.prefix}/* .venv; touch .venv/.runnable .venv/.installed"
+    assert " passed in " in printed(reader, f"{installed}; git init -q; git add .\n{block.text}git diff --exit-code")
 
 
 def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
