@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 
-from binance import AsyncClient, BinanceSocketManager
+from binance import AsyncClient, BinanceSocketManager, DepthCacheManager
 from binance.exceptions import BinanceAPIException
 from binance.ws.reconnecting_websocket import ReconnectingWebsocket
 from binance.ws.websocket_api import WebsocketAPI
@@ -92,17 +92,20 @@ async def main(base: str, key: str, secret: str) -> None:
         manager = BinanceSocketManager(client)
         async with (
             manager.trade_socket("BTCUSD") as trades,
-            manager.depth_socket("BTCUSD") as book,
+            DepthCacheManager(client, "BTCUSD", bm=manager) as book,
+            manager.symbol_book_ticker_socket("BTCUSD") as best,
             manager.user_socket() as user,
         ):
             await trade(client, accident)
             async with asyncio.timeout(30):
                 assert (await next_of(trades, "trade", lambda _: True))["p"] == "60000.0"
-                # How much is left depends on the moment: an event has the changes of some time.
-                (offer,) = (await next_of(book, "depthUpdate", lambda event: event["a"]))["a"]
-                assert offer[0] == "60000.0"
                 await next_of(user, "executionReport", lambda event: event["x"] == "TRADE")
-                # This happened after the death of the leader.
+                # The rest happened after the death of the leader.
+                cache = await book.recv()
+                while (cache.get_bids(), cache.get_asks()) != ([[59000, 0.5], [100, 0.1]], []):
+                    cache = await book.recv()
+                while (top := await best.recv())["a"] != "0" or top["b"] != "59000.0":
+                    pass
                 await next_of(user, "executionReport", lambda event: event["x"] == "CANCELED")
     finally:
         await client.close_connection()

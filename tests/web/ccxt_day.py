@@ -25,7 +25,7 @@ def client(base: str, key: str, secret: str) -> ccxt.binance:
     return exchange
 
 
-async def trade(exchange: ccxt.binance, accident) -> None:
+async def trade(exchange: ccxt.binance, accident, book_stream) -> None:
     """Markets, each kind of order, and an order while the leader is dead."""
     await exchange.load_markets()
     market = exchange.market("ACME/USD")
@@ -54,8 +54,12 @@ async def trade(exchange: ccxt.binance, accident) -> None:
     assert (changed["price"], changed["amount"]) == (99.6, 8)
 
     await accident()
-    after = await exchange.create_order("ACME/USD", "limit", "buy", 1, 50)
+    after = await exchange.create_order_ws("ACME/USD", "limit", "buy", 1, 50)
     assert after["status"] == "open"
+    # ccxt keeps this book current.  Its next event may have come before the answer.
+    followed = await book_stream
+    while [*map(list, followed["bids"])] != [[99.6, 8], [50, 1]]:
+        await asyncio.sleep(0.05)
     assert {order["id"] for order in await exchange.fetch_open_orders("ACME/USD")} == {
         maker["id"], stop["id"], changed["id"], after["id"],
     }  # fmt: skip
@@ -85,7 +89,7 @@ async def main(base: str, key: str, secret: str) -> None:
             "orders": asyncio.create_task(exchange.watch_orders("ACME/USD")),
             "candles": asyncio.create_task(exchange.watch_ohlcv("ACME/USD", "1m")),
         }
-        await trade(exchange, accident)
+        await trade(exchange, accident, watching["book"])
         seen = {name: await asyncio.wait_for(task, 20) for name, task in watching.items()}
         assert seen["trades"][0]["price"] == 101, seen["trades"]
         assert seen["orders"][0]["symbol"] == "ACME/USD", seen["orders"]

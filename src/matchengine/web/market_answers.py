@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -15,6 +15,9 @@ from matchengine.web.numbers import NS_IN_MS, ZERO, amount, milliseconds, plain,
 
 #: Price and quantity.
 Pairs = list[tuple[str, str]]
+
+#: The quantity of a level that is gone.  python-binance keeps a level in its book unless it has exactly this text.
+_GONE: Final = "0.00000000"
 
 
 def pairs(levels: Iterable[pb.Level]) -> Pairs:
@@ -34,7 +37,7 @@ def best_levels(sequence: int, bids: Iterable[pb.Level], asks: Iterable[pb.Level
 
 def book_change(symbol: str, first: int, last: int, changes: tuple[Pairs, Pairs], now_ms: int) -> dict[str, Any]:
     """The levels that lead from update ``first`` to ``last``."""
-    bids, asks = changes
+    bids, asks = ([(price, left if left.strip("0.") else _GONE) for price, left in side] for side in changes)
     return {"e": "depthUpdate", "E": now_ms, "s": symbol, "U": first, "u": last, "b": bids, "a": asks}
 
 

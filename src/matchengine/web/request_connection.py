@@ -94,6 +94,8 @@ class RequestConnection(WebConnection):
     def _signed(self, values: Mapping[str, Any]) -> Call:
         texts = texts_of(values)
         key = texts.pop("apiKey", "")
+        # It is not a term of an order, and ccxt always sends it.  There are no such limits to return.
+        texts.pop("returnRateLimits", None)
         return signed_call(self._gateway.settings.keys, key, payloads_of(values), texts)
 
     # --- the user data stream --------------------------------------------------------------
