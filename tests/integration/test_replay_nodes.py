@@ -126,6 +126,7 @@ def test_the_demonstration(matchengine_process, request, engine):
     assert done.code == 0, done.out + done.err
     assert done.out.splitlines()[-1] == ("sent 4,000, acknowledged 4,000, lost 0, doubled 0, state hashes agree: yes")
     assert "was killed" in done.out
+    assert "watch it at http://127.0.0.1:" in done.out
 
 
 @pytest.mark.parametrize(

@@ -131,10 +131,12 @@ async def use(folder, path):
         await has(page, "#bids tr", "99.00")
         await buy_at_market(page, client)
         await has(page, "#nodes tr", "does not answer")
-        await page.locator("#leaders li", has_text=" since ").nth(1).wait_for()
+        await page.locator("#leaders li:not(.gone)", has_text=" since ").nth(1).wait_for()
         await has(page, "#nodes tr", "✓")
         assert await page.locator("#cluster-panel").evaluate("panel => panel.scrollWidth") == 390
         assert await page.locator("#nodes td", has_text="MiB").first.is_visible()
+        await page.set_viewport_size({"width": 1280, "height": 800})
+        await page.wait_for_function("() => document.documentElement.scrollWidth === 1280")
         assert errors == []
 
         gateway.kill()

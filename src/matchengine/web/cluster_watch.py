@@ -81,9 +81,16 @@ class ClusterWatch:
         leader = self._found.leader
         if leader is not None and before is not None:
             self._is_busy = leader.applied_index - before.applied_index > _BUSY_ENTRIES
-        if leader is not None and (not self._leaders or self._leaders[-1]["term"] < leader.term):
-            self._leaders.append({"since": time.time_ns() // 1_000_000, "term": leader.term, "id": leader.id})
+        self._note_leader(leader)
         self._totals = None if leader is None else await self._totals_of(leader)
+
+    def _note_leader(self, leader: MemberStatus | None) -> None:
+        """Add a change of the leader to the timeline; a time without one has an empty id."""
+        last = self._leaders[-1] if self._leaders else {"term": 0, "id": ""}
+        term, name = (last["term"], "") if leader is None else (leader.term, leader.id)
+        # A deposed leader may not know it yet.
+        if term > last["term"] or (term == last["term"] and name != last["id"]):
+            self._leaders.append({"since": time.time_ns() // 1_000_000, "term": term, "id": name})
 
     async def _totals_of(self, node: MemberStatus) -> dict[str, Any] | None:
         """The counters from which a page makes rates; None if the node does not tell them."""

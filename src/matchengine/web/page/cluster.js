@@ -52,8 +52,9 @@ function node({ id, address, role, term, lag, syncMicroseconds, residentBytes, s
 
 function term({ id, term, since }, until) {
   const item = document.createElement("li");
-  item.textContent = `${id} since ${timeOf(since)}`;
-  item.title = `term ${term}, since ${timeOf(since)}`;
+  item.textContent = `${id || "no leader"} since ${timeOf(since)}`;
+  item.title = id ? `${item.textContent}, term ${term}` : item.textContent;
+  item.className = id ? "" : "gone";
   // The logarithm keeps short terms visible beside long ones.
   item.style.setProperty("--part", Math.log(2 + (until - since) / 1000));
   return item;
