@@ -59,7 +59,7 @@ async def trade(exchange: ccxt.binance, accident, book_stream) -> None:
     # ccxt keeps this book current.  Its next event may have come before the answer.
     followed = await book_stream
     while [*map(list, followed["bids"])] != [[99.6, 8], [50, 1]]:
-        await asyncio.sleep(0.05)
+        await exchange.watch_order_book("ACME/USD")
     assert {order["id"] for order in await exchange.fetch_open_orders("ACME/USD")} == {
         maker["id"], stop["id"], changed["id"], after["id"],
     }  # fmt: skip
