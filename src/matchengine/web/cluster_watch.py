@@ -86,7 +86,7 @@ class ClusterWatch:
 
     def _note_leader(self, leader: MemberStatus | None) -> None:
         """Add a change of the leader to the timeline; a time without one has an empty id."""
-        last = self._leaders[-1] if self._leaders else {"term": 0, "id": ""}
+        last: dict[str, Any] = self._leaders[-1] if self._leaders else {"term": 0, "id": ""}
         term, name = (last["term"], "") if leader is None else (leader.term, leader.id)
         # A deposed leader may not know it yet.
         if term > last["term"] or (term == last["term"] and name != last["id"]):
