@@ -151,8 +151,8 @@ def test_only_messages_of_the_application_are_sent_again():
 
 @pytest.mark.parametrize(
     ("expected", "answers"),
-    [(2, ["A 3", "8 2 trade", "4 3 4"]), (3, ["A 3"]), (4, ["5 3"])],
-    ids=["lower", "next", "higher"],
+    [(2, ["A 3", "8 2 trade", "4 3 4"]), (3, ["A 3"]), (4, ["5 3"]), (0, ["A 3", "4 1 2", "8 2 trade", "4 3 4"])],
+    ids=["lower", "next", "higher", "zero"],
 )
 def test_a_logon_may_name_the_number_that_the_client_expects(expected, answers):
     line = Line()
@@ -161,6 +161,10 @@ def test_a_logon_may_name_the_number_that_the_client_expects(expected, answers):
     later = Line(line.session, logs_on=False)
     assert later.say("A", 2, (98, 0), (108, 30), (789, expected), shown=[17, 36]) == answers
     assert later.is_over == (expected == 4)
+
+
+def test_the_number_that_the_client_expects_does_not_count_after_a_reset():
+    assert Line(logs_on=False).say("A", 1, (98, 0), (108, 30), (141, "Y"), (789, 2)) == ["A 1"]
 
 
 def test_a_reject_is_sent_again():

@@ -177,7 +177,8 @@ class FixSession:
             self._end_too_low(number, now)
             return
         own = self.next_out
-        expected = int(logon.get(789) or own)
+        # After a reset nothing can be missing, and QuickFIX/Go then names 2.
+        expected = own if resets else int(logon.get(789) or own)
         if expected > own:
             self.log_out(f"NextExpectedMsgSeqNum too high, expecting at most {own} but received {expected}", now)
             self.is_connected = False
@@ -185,7 +186,8 @@ class FixSession:
         self._heartbeat = int(logon.get(108)) * SECOND
         answer = [(98, "0"), (108, logon.get(108))]
         self.send(LOGON, [*answer, (141, "Y")] if resets else answer, now)
-        # A side that has named the number which it expects sends no ResendRequest.
+        # A side that has named the number which it expects sends no ResendRequest.  All that it has not read is still
+        # kept: otherwise the gateway has begun this session anew from the log.
         if expected < own:
             self._send_again(max(1, expected), own, now)
         if number == self.next_in:
