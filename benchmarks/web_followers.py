@@ -33,9 +33,9 @@ from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: So many pages, and as many other clients.
 CLIENTS = 100
-#: Batches of a piece.  A long one has the work that a gateway does once a second.  What hangs gets short ones, after
-#: which it can go on: the nodes still remember the trades.
-LONG_PIECE = 1200
+#: Batches of a piece.  A long one is nearly the whole flow, so it has the work that a gateway does once a second.
+#: What hangs gets short ones, after which it can go on: the nodes still remember the trades.
+LONG_PIECE = 1800
 SHORT_PIECE = 200
 #: Batches of a lead-in.  That of clients that hang is longer than what a gateway writes to them.
 LEAD_IN = 120

@@ -20,10 +20,11 @@ from matchengine.exchange.kernel import public_trades
 from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
 from matchengine.exchange.types import Peg, Phase, Rule, Side, UpdateAction
 from matchengine.feeds import trades as trades_module
-from matchengine.feeds.feed import Span
+from matchengine.feeds.feed import Feed, Span
 from matchengine.feeds.history import AppliedBatch
-from matchengine.service import feeds, followers, rests
+from matchengine.service import feeds, followers, rests, trade_stream
 from matchengine.service.instruments import pack_instrument
+from matchengine.service.work_share import WorkShare
 from matchengine.typed_records import reason_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
@@ -177,6 +178,19 @@ def test_the_trades_of_other_instruments_in_a_batch_are_left_out(others):
     batch = AppliedBatch(3, 9, (), (), (traded(2, 6) * others, traded(1, 7) + traded(257, 8)))
     found = trades_module.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
     assert b"".join(found) == TRADE.pack(7, 100, 5, 3, 9, Side.SELL)
+
+
+@pytest.mark.parametrize(("instrument", "reached"), [(1, 3), (2, trade_stream._READ_SPANS)])
+def test_a_read_of_trades_ends_with_a_full_slice_and_after_some_spans(instrument, reached):
+    feed = Feed(1, 0, 0, None, BOOK_UPDATE.size, 10_000)
+    feed.most_bytes = 2**30
+    for index in range(1000):
+        feed.add(index, AppliedBatch(index, 9, (), (), ()), 1, (traded(instrument, index),))
+    following = SimpleNamespace(trades_share=WorkShare(), packed_per_slice=2)
+    stream = trade_stream.TradeStream(
+        following, trades_module.RecentTrades(), SimpleNamespace(number=1), pb.Instrument(), None
+    )
+    assert stream._read(feed, 0)[0] == reached
 
 
 def traded(instrument, trade_id):

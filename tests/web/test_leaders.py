@@ -8,7 +8,7 @@ from matchengine.web import cluster_watch
 
 
 def test_a_time_without_a_leader_is_not_counted_for_the_last_one(monkeypatch):
-    seen = [None, ("a", 2), ("a", 2), None, None, ("b", 3), ("a", 2), None, ("b", 3)]
+    seen = [None, ("a", 2), ("a", 2), None, None, ("b", 3), ("a", 2), None, ("b", 3), None, ("c", 1), ("c", 1)]
 
     async def look(*_arguments, **_options):
         found, leader = ClusterStatus(), seen.pop(0)
@@ -24,4 +24,4 @@ def test_a_time_without_a_leader_is_not_counted_for_the_last_one(monkeypatch):
         return [each["id"] for each in watch._answer()["leaders"]]
 
     monkeypatch.setattr(cluster_watch, "look", look)
-    assert asyncio.run(use()) == ["a", "", "b", "", "b"]
+    assert asyncio.run(use()) == ["a", "", "b", "", "b", "", "c"]

@@ -87,6 +87,25 @@ def test_a_complete_candle_has_the_trades_that_come_late(monkeypatch):
     asyncio.run(use())
 
 
+def test_tickers_have_the_best_prices_and_do_not_wait_for_late_trades(monkeypatch):
+    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
+    monkeypatch.setattr(market_feeds, "_TICK_S", 0)
+
+    async def depth(_symbol, _levels):
+        return pb.DepthResponse(sequence=2, bids=[pb.Level(price="99", quantity="3")])
+
+    async def use():
+        feed = TradeFeed(None, SimpleNamespace(depth=depth), MARKET)
+        whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
+        feed._add([trade(1)])
+        ticking = asyncio.create_task(feed._tick())
+        await turns()
+        ticking.cancel()
+        assert (whole[1]["b"], whole[1]["c"], short[1]["c"]) == ("99", "100", "100")
+
+    asyncio.run(use())
+
+
 def test_a_day_and_an_average_end_with_the_last_trade(monkeypatch):
     monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS + 600_000)
 

@@ -1,7 +1,7 @@
-"""Calls for which nobody waits, such as those with which a dashboard polls a node.
+"""Calls that are not urgent, such as those with which a dashboard polls a node.
 
 A quiet client's call makes busy clients give way, which costs them throughput (:mod:`.fair_turns`).  A call in the
-background asks for no such thing.  It says so in its metadata, which older nodes ignore.
+background does not ask for that.  It says so in its metadata, which older nodes ignore.
 """
 
 from __future__ import annotations

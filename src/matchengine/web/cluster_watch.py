@@ -88,8 +88,8 @@ class ClusterWatch:
         """Add a change of the leader to the timeline; a time without one has an empty id."""
         last: dict[str, Any] = self._leaders[-1] if self._leaders else {"term": 0, "id": ""}
         term, name = (last["term"], "") if leader is None else (leader.term, leader.id)
-        # A deposed leader may not know it yet.
-        if term > last["term"] or (term == last["term"] and name != last["id"]):
+        # A lower term is that of a deposed leader, or after a time without any leader perhaps that of a new cluster.
+        if (term, name) != (last["term"], last["id"]) and (term >= last["term"] or not last["id"]):
             self._leaders.append({"since": time.time_ns() // 1_000_000, "term": term, "id": name})
 
     async def _totals_of(self, node: MemberStatus) -> dict[str, Any] | None:

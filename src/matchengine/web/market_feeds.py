@@ -125,11 +125,13 @@ class TradeFeed(SharedFeed):
         while True:
             await asyncio.sleep(_TICK_S)
             now = now_ms()
-            if any(stream.startswith(KLINE) or stream in _TICKERS for stream in self.streams):
+            has_candles = any(stream.startswith(KLINE) for stream in self.streams)
+            if has_candles or not _TICKERS.isdisjoint(self.streams):
                 found = await self._background.depth(self.market.symbol, 1)
-                # Candles are told as complete only once, and trades from before their end may still be on their way.
-                await self.reach(found.sequence)
                 self._tell_tickers(found, now)
+                if has_candles:
+                    # They are told as complete only once, and trades from before their end may still be on their way.
+                    await self.reach(found.sequence)
             self._tell_candles(now)
 
     def _tell_tickers(self, found: pb.DepthResponse, now: int) -> None:
