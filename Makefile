@@ -8,7 +8,7 @@ SHELL := /bin/bash
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 PREFIX ?= $(HOME)/.local
-TESTS ?=
+TESTS ?= --brief
 PARTS ?=
 # All other versions in PATH that can compile the kernel. A version manager also has commands for those that it does not run.
 PYTHONS ?= $(shell for python in $$(compgen -c python3. | grep -xE 'python3\.(1[1-9]|[2-9][0-9])' | sort -u); do \
@@ -103,7 +103,7 @@ docs: $(COMPILED) ## Build the documentation site in build/docs, with references
 
 # Workers take one test at a time, the slow ones first, so that all finish at about the same time. The tests start hundreds
 # of interpreters, which need cached bytecode.
-test: $(COMPILED) ## Run the tests; TESTS=tests/raft runs some
+test: $(COMPILED) ## Run the tests but for the long ones; TESTS=tests runs all, TESTS=tests/raft some
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(WORKERS) --maxschedchunk=1 $(TESTS)
 
 crash: $(COMPILED) ## Test recovery from many more crash states of the files than make test does

@@ -18,6 +18,7 @@ from hypothesis import settings
 import grpc_settings  # noqa: F401 - before any import of grpc
 from fork_server import ForkingPopen
 from go_programs import GoPrograms
+from long_tests import skip_long_tests
 from matchengine.chaos.sandbox import what_is_missing
 from matchengine.kernel_build import is_stale
 from missing import skip_unless_required
@@ -37,6 +38,7 @@ os.environ.setdefault("MATCHENGINE_COMPILE", "0")
 def pytest_addoption(parser: pytest.Parser) -> None:
     """``--rewrite-traces`` writes what the cores say now into the golden traces; review it as a diff."""
     parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/raft/traces")
+    parser.addoption("--brief", action="store_true", help="skip the tests with the mark long")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -59,11 +61,13 @@ def pytest_collection() -> Iterator[None]:
     return result
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Spread the tests that wait for processes among those that compute, so that the processors are always busy.
 
     The last fifth of the others comes at the end, where a long test would leave the other workers idle.
     """
+    if config.getoption("--brief"):
+        skip_long_tests(items)
     waiting = [item for item in items if item.get_closest_marker("integration")]
     # In a fixed order that mixes the files: those of one file often wait, or compute, all at the same time.
     waiting.sort(key=lambda item: zlib.crc32(item.nodeid.encode()))

@@ -20,9 +20,3 @@ def require_notebook_packages(*names: str) -> None:
         if importlib.util.find_spec(name) is None:
             reason = f"the package {name} is not installed: make notebook-packages installs it"
             skip_unless_required("MATCHENGINE_REQUIRE_NOTEBOOK", reason)
-
-
-#: For blocks of pages that take too long for ``make test``.
-slow_page = pytest.mark.skipif(
-    os.environ.get("MATCHENGINE_SLOW_PAGES") != "1", reason="it takes long; .ci/run sets MATCHENGINE_SLOW_PAGES=1"
-)

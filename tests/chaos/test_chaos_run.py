@@ -47,6 +47,7 @@ def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
     code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1, engine="hashicorp")
     assert code == 0, story
@@ -70,6 +71,7 @@ BUGS = {
 }
 
 
+@pytest.mark.long(every=5)
 @pytest.mark.parametrize("rule", BUGS)
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     for _ in range(4):
@@ -101,6 +103,7 @@ def wait_until(check, what) -> None:
         timer.cancel()
 
 
+@pytest.mark.long
 def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> None:
     code, report, story = short_run(tmp_path, 7, "nothing is committed after a restart")
     assert code == 1, story

@@ -14,7 +14,7 @@ from tests.docs.page_blocks import ROOT, blocks_of, run_by
 from tests.integration.conftest import until
 
 from matchengine.sync import ExchangeClient
-from missing import skip_unless_required, slow_page
+from missing import skip_unless_required
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -49,7 +49,7 @@ def test_certificates_are_converted_for_java(run_blocks):
     assert {path.name for path in session.folder.glob("*.p12")} == {"alice.p12", "ca.p12"}
 
 
-@slow_page
+@pytest.mark.long
 def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
     (block,) = run_by(__file__, "docs/interop.md")
     addresses = "localhost:50051,localhost:50052,localhost:50053"
@@ -58,19 +58,19 @@ def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
     assert "1,999 words" in session.printed(0)
 
 
-@slow_page
+@pytest.mark.long
 def test_simulations_hold(run_blocks):
     (block,) = run_by(__file__, "docs/simulation.md")
     run_blocks([block.changed({"--seconds 60": "--seconds 1"})])
 
 
-@slow_page
+@pytest.mark.long
 def test_the_longer_tests_pass(run_blocks):
     campaign, batches, _ = run_by(__file__, "docs/testing.md")
     run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
 
 
-@slow_page
+@pytest.mark.long
 def test_the_long_run_under_sanitizers_would_begin():
     """It takes minutes, and ``.ci/run`` runs the same test with fewer seeds.  Here pytest only prepares it."""
     *_, block = run_by(__file__, "docs/testing.md")
@@ -81,7 +81,7 @@ def test_the_long_run_under_sanitizers_would_begin():
     assert "skipped" not in printed
 
 
-@slow_page
+@pytest.mark.long
 def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
     block, *_ = run_by(__file__, "docs/operations.md")
     leader, follower = start_node("nodeA", "--bootstrap").leads(), start_node("nodeB", "--log", "json")
@@ -94,7 +94,7 @@ def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
     assert logged == shown | others | {"fields": shown["fields"] | {"term": logged["fields"]["term"]}}
 
 
-@slow_page
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_chaos_holds(run_blocks):
     (block,) = run_by(__file__, "docs/chaos.md")

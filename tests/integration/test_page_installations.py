@@ -16,9 +16,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
 
-from missing import slow_page
-
-pytestmark = [pytest.mark.integration, slow_page]
+pytestmark = [pytest.mark.integration, pytest.mark.long]
 
 MACHINES = Path(__file__).with_name("page_machines.bash")
 ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")

@@ -47,6 +47,7 @@ def test_pages_that_start_nodes(run_blocks, page):
     run_blocks(RUN[page])
 
 
+@pytest.mark.long
 def test_pages_that_use_the_cluster_of_the_readme(run_blocks):
     start_first_node = RUN[README][0].text.splitlines()[0]
     readme = run_blocks(RUN[README], last=f"read -r\n{start_first_node}\n{MARKET}")

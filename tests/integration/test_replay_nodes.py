@@ -70,6 +70,7 @@ def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, m
     assert len(set(result["state_hashes"])) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_real_morning_on_the_other_engine_and_on_both(morning, go_programs, matchengine_process, engine):
     done = matchengine_process(
@@ -118,6 +119,7 @@ def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     assert (done.last["trade_differences"], done.last["book_differences"]) == (1, 0)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("engine", ["matchengine", *ENGINES])
 def test_the_demonstration(matchengine_process, request, engine):
     if engine != "matchengine":

@@ -413,6 +413,7 @@ async def shut_out(cluster, old_program, before):
     assert last_words in former.last_words()
 
 
+@pytest.mark.long(every=5)
 @pytest.mark.parametrize(
     ("older", "before", "order"),
     [

@@ -41,6 +41,7 @@ def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
     cluster.check_logs()
 
 
+@pytest.mark.long(every=3)
 @each_cluster
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_kind_is_killed_and_restarted_under_load(cluster, kinds, kind):

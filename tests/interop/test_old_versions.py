@@ -8,6 +8,7 @@ pytestmark = pytest.mark.integration
 each_version = pytest.mark.parametrize("version", scenes.VERSIONS)
 
 
+@pytest.mark.long(every=5)
 @each_version
 def test_two_of_an_old_version_and_one_of_ours(cluster, version):
     """Whichever kind leads may be killed, and the others find a leader, though old ones know no pre-vote."""
@@ -20,6 +21,7 @@ def test_two_of_an_old_version_and_one_of_ours(cluster, version):
     cluster.check_logs()
 
 
+@pytest.mark.long(every=5)
 @each_version
 def test_one_of_an_old_version_and_two_of_ours(cluster, version, raftadmins_of_the_day):
     old = f"go-{version}"

@@ -11,24 +11,25 @@ from matchengine.testing.simulator.rules import NAMES
 
 #: Set this for what takes long: that no rule can be spared, and that it is the bugs that are found.
 SHOW_ESCAPES = "MATCHENGINE_SHOW_ESCAPES"
-long = pytest.mark.skipif(
+on_request = pytest.mark.skipif(
     SHOW_ESCAPES not in os.environ, reason=f"{SHOW_ESCAPES} is not set; docs/simulation.md has the table"
 )
 
 
+@pytest.mark.long(every=12)
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_found(planted: Planted) -> None:
     assert find(planted).failure is not None, f"nothing found within {planted.seeds} seeds"
 
 
-@long
+@on_request
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.name)
 def test_the_product_passes_the_same_seed(planted: Planted) -> None:
     seed = find(planted).plan.seed
     assert find(without_bug(planted), (seed,)).failure is None
 
 
-@long
+@on_request
 @pytest.mark.parametrize("rule", [name for name in NAMES if name not in NEVER_ALONE])
 def test_something_escapes_without_the_rule(rule: str) -> None:
     assert escape(rule) is not None, "whatever it sees is seen by another rule as well"
