@@ -25,6 +25,11 @@ def test_any_other_text_has_a_number_that_no_client_counts_to(text):
     assert number_of(text) != number_of(text + "'")
 
 
+def test_the_number_of_a_text_never_changes():
+    """It is in logs and snapshots."""
+    assert number_of("order-1/2") == 0xABD3DDC2159B47DE
+
+
 @pytest.mark.parametrize("text", ["", " ", "a b", "x" * (MAX_TEXT_ID + 1), "\u0661", "\n", "\u00e9"])
 def test_what_is_not_a_client_id_has_no_number(text):
     assert number_of(text) == 0
@@ -67,6 +72,12 @@ def test_a_malformed_text_makes_the_batch_malformed(tail):
     assert engine.client_ids.text(1, number_of("a")) == ""
 
 
+@pytest.mark.parametrize("last", [pack_text(1, "a"), pack_text(1, "b") * 2, pack_text(1, "12")])
+def test_a_snapshot_with_a_repeated_or_invalid_text_is_refused(last):
+    with pytest.raises(ValueError, match="invalid or repeated client id"):
+        MatchingEngine().client_ids.restored(iter([pack_text(1, "a"), last]))
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_aged_texts_are_a_dictionary_in_small_parts(seed, monkeypatch):
     """As many texts as there are open orders can come and go without a long search, or growth of a large part."""
@@ -76,12 +87,12 @@ def test_aged_texts_are_a_dictionary_in_small_parts(seed, monkeypatch):
         key = (chance.randint(1, 3), chance.randint(1, 40))
         if chance.random() < 0.6:
             text = b"%d" % chance.getrandbits(20)
-            texts.add(key, text)
+            texts.add([(key, text)])
             model.pop(key, None)
             model[key] = text
         elif model:
-            oldest = next(iter(model))
-            assert texts.take_oldest() == (oldest, model.pop(oldest))
+            oldest = list(model)[: chance.choice([0, 1, 1, 1, 1, 6])]
+            assert texts.take_oldest(len(oldest)) == [(each, model.pop(each)) for each in oldest]
         assert (len(texts), texts.get(key), key in texts) == (len(model), model.get(key, b""), key in model)
         spans = list(texts.spans())
         assert [entry for span in spans for entry in span] == list(model.items())
@@ -92,9 +103,7 @@ def test_single_texts_that_stay_behind_need_little_memory():
     """A client that names the same orders again and again, and one new order in between."""
     texts = aged_texts.AgedTexts()
     for new_one in range(10):
-        texts.add((2, new_one), b"new")
-        for again in range(1023):
-            texts.add((1, again), b"again")
+        texts.add([((2, new_one), b"new"), *(((1, again), b"again") for again in range(1023))])
     assert [len(span) for span in texts.spans()] == [*9 * [1], 1024]
     sizes = [sys.getsizeof(span) for span in texts._spans.values()]
     assert sum(sizes[:-1]) < sizes[-1]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import Final, TypeAlias
 
 #: An account and the number of a text.
@@ -12,7 +13,7 @@ Key: TypeAlias = tuple[int, int]
 _SPAN: Final = 1024
 _SHARDS: Final = 256
 #: A dictionary keeps its room when entries go, so one that has lost most of them is copied at these sizes.
-_COPIED_AT: Final = frozenset({256, 64, 16, 4, 1})
+_COPIED_AT: Final = (256, 64, 16, 4, 1)
 
 
 class AgedTexts:
@@ -43,43 +44,52 @@ class AgedTexts:
         place = self._places[key[1] % _SHARDS].get(key)
         return b"" if place is None else self._spans[place][key]
 
-    def add(self, key: Key, text: bytes) -> None:
-        """Add a text as the newest one, also if it is here already."""
-        places = self._places[key[1] % _SHARDS]
-        if key in places:
-            self._remove(key, places.pop(key))
-        if len(self._spans[self._newest]) == _SPAN:
-            self._newest += 1
-            self._spans[self._newest] = {}
-        self._spans[self._newest][key] = text
-        places[key] = self._newest
-        self._count += 1
+    def add(self, texts: Iterable[tuple[Key, bytes]]) -> None:
+        """Add texts as the newest ones, also those that are here already."""
+        shards, newest = self._places, self._newest
+        span = self._spans[newest]
+        for key, text in texts:
+            places = shards[key[1] % _SHARDS]
+            if key in places:
+                self._remove(key, places[key])
+            if len(span) == _SPAN:
+                self._newest = newest = newest + 1
+                self._spans[newest] = span = {}
+            span[key] = text
+            places[key] = newest
+            self._count += 1
 
-    def take_oldest(self) -> tuple[Key, bytes]:
-        """Remove the oldest text, of which there is one."""
-        # Not the first entry of ``_spans``: the search for it would begin at those that are gone.
-        while not self._spans.get(self._oldest):
-            self._oldest += 1
-        place = self._oldest
-        span = self._spans[place]
-        key = next(iter(span))
-        text = span[key]
-        del self._places[key[1] % _SHARDS][key]
-        self._remove(key, place)
-        return key, text
+    def take_oldest(self, count: int) -> list[tuple[Key, bytes]]:
+        """Remove so many texts, of which there are enough; returns them, the oldest first."""
+        taken: list[tuple[Key, bytes]] = []
+        shards = self._places
+        while len(taken) < count:
+            # Not the first entry of ``_spans``: the search for it would begin at those that are gone.
+            while not (span := self._spans.get(self._oldest)):
+                self._oldest += 1
+            some = [*islice(span.items(), count - len(taken))]
+            for key, _ in some:
+                del span[key], shards[key[1] % _SHARDS][key]
+            self._tidy(self._oldest, len(some))
+            taken += some
+        return taken
 
     def spans(self) -> Iterator[list[tuple[Key, bytes]]]:
         """All texts, the oldest first, some at a time."""
         return (list(span.items()) for span in self._spans.values())
 
     def _remove(self, key: Key, place: int) -> None:
+        del self._spans[place][key]
+        self._tidy(place, 1)
+
+    def _tidy(self, place: int, removed: int) -> None:
+        """Note that a span has lost so many texts."""
         span = self._spans[place]
-        del span[key]
-        self._count -= 1
+        self._count -= removed
         # The newest dictionary stays, because the next text comes into it.
         if place == self._newest:
             return
         if not span:
             del self._spans[place]
-        elif len(span) in _COPIED_AT:
+        elif any(len(span) <= size < len(span) + removed for size in _COPIED_AT):
             self._spans[place] = dict(span)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Callable, Iterator
-from functools import lru_cache
 from struct import Struct
 from typing import Final
 
@@ -23,29 +22,21 @@ FIRST_TEXT: Final = 2**63
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.
-_IS_TEXT: Final = re.compile(rb"[\x21-\x7e]{1,%d}" % MAX_TEXT_ID).fullmatch
-#: How many numbers of texts are remembered.
-_LATEST: Final = 4096
+_IS_TEXT: Final = re.compile(rb"[\x21-\x7e]{1,%d}+" % MAX_TEXT_ID).fullmatch
+#: To copy this takes less time than to make a hash with its size.
+_new_hash: Final = hashlib.blake2b(digest_size=8).copy
 #: account, length; the text follows.
 _TEXT: Final = Struct("<IB")
 _SIZE: Final = Struct("<I")
+_WORD: Final = Struct("<Q")
 _TEXTS_PER_BLOCK: Final = 4096
 
 
 def number_of(text: str) -> int:
     """The number of a client order id, or 0 for a text that is not one."""
-    # Longer texts must not be remembered, because they could fill the memory.
-    return _number_of(text) if len(text) <= MAX_TEXT_ID else 0
-
-
-# The number of each new order is needed several times.
-@lru_cache(maxsize=_LATEST)
-def _number_of(text: str) -> int:
-    # Characters beyond ASCII become question marks here, and are refused below.
-    raw = text.encode("ascii", "replace")
-    if _is_number(raw):
-        return int(raw)
-    return _number(raw) if text.isascii() and _IS_TEXT(raw) else 0
+    if not text.isascii() or not _IS_TEXT(raw := text.encode()):
+        return 0
+    return int(raw) if _is_number(raw) else _number(raw)
 
 
 def _is_number(text: bytes) -> bool:
@@ -54,10 +45,12 @@ def _is_number(text: bytes) -> bool:
     return text.isdigit() and not text.startswith(b"0") and int(text) < FIRST_TEXT
 
 
-@lru_cache(maxsize=_LATEST)
 def _number(text: bytes) -> int:
     # Every node has to find the same number.  Python's own ``hash`` differs from process to process.
-    return FIRST_TEXT | int.from_bytes(hashlib.blake2b(text, digest_size=8).digest(), "little")
+    digest = _new_hash()
+    digest.update(text)
+    word: int = _WORD.unpack(digest.digest())[0]
+    return FIRST_TEXT | word
 
 
 def pack_text(account: int, text: str) -> bytes:
@@ -79,31 +72,28 @@ class ClientIds:
         """Those of a snapshot; ValueError for any that cannot be."""
         ids = ClientIds(self._is_open)
         for block in blocks:
-            for account, text in _split(block):
-                key = (account, _number(text or b""))
-                if text is None or key in ids._texts:
-                    raise ValueError(f"snapshot: account {account} has an invalid or repeated client id")
-                ids._texts.add(key, text)
+            found = _split(block)
+            expected = len(ids._texts) + len(found or ())
+            ids._texts.add(found or ())
+            if found is None or len(ids._texts) != expected:
+                raise ValueError("snapshot: a block has an invalid or repeated client id")
         return ids
 
     def add(self, records: bytes) -> bool:
         """Learn texts; False, and no change, if the records are malformed."""
-        found = list(_split(records))
-        if any(text is None for _, text in found):
+        found = _split(records)
+        if found is None:
             return False
-        for account, text in found:
-            if text is not None:
-                self._texts.add((account, _number(text)), text)
+        self._texts.add(found)
         self._forget(len(found))
         return True
 
     def _forget(self, added: int) -> None:
         """Drop the oldest texts, but for those of open orders."""
         # Twice as many as have come, so that this ends soon and gets on even if most are open.
-        for _ in range(min(len(self._texts) - REMEMBERED, 2 * added)):
-            key, text = self._texts.take_oldest()
-            if self._is_open(*key):
-                self._texts.add(key, text)
+        oldest = self._texts.take_oldest(min(len(self._texts) - REMEMBERED, 2 * added))
+        is_open = self._is_open
+        self._texts.add([(key, text) for key, text in oldest if is_open(*key)])
 
     def text(self, account: int, number: int) -> str:
         """The text of a client order id, or "" if it is not known any more."""
@@ -120,19 +110,20 @@ class ClientIds:
         return _blocks(texts)
 
 
-def _split(records: bytes) -> Iterator[tuple[int, bytes | None]]:
-    """(account, text) of each record; the text is None where they are malformed."""
-    at = 0
-    while at < len(records):
-        if len(records) - at < _TEXT.size:
-            yield 0, None
-            return
-        account, length = _TEXT.unpack_from(records, at)
-        text = records[at + _TEXT.size : at + _TEXT.size + length]
-        # Decimal numbers are their own texts, so they need no record.
-        is_valid = len(text) == length and _IS_TEXT(text) and not _is_number(text)
-        yield account, text if is_valid else None
-        at += _TEXT.size + length
+def _split(records: bytes) -> list[tuple[Key, bytes]] | None:
+    """The key and the text of each record, or None if any is malformed."""
+    accounts, texts = [], []
+    at, head, unpack = 0, _TEXT.size, _TEXT.unpack_from
+    last = len(records) - head
+    while at <= last:
+        account, length = unpack(records, at)
+        at += head + length
+        accounts.append(account)
+        texts.append(records[at - length : at])
+    # Decimal numbers are their own texts, so they need no record.
+    if at != len(records) or not all(map(_IS_TEXT, texts)) or any(map(_is_number, filter(bytes.isdigit, texts))):
+        return None
+    return [*zip(zip(accounts, map(_number, texts), strict=True), texts, strict=True)]
 
 
 def _blocks(texts: list[tuple[Key, bytes]]) -> Iterator[bytes]:

@@ -143,7 +143,7 @@ class MatchingEngine(BaseEngine):
         self._kernel.open_book()
 
     def _is_open(self, account: int, cl_ord_id: int) -> bool:
-        return self.order(account, cl_ord_id) is not None
+        return bool(self._kernel.find(signed(account, TWO_32), signed(cl_ord_id, TWO_64)))
 
     def is_delisted(self, instrument: int) -> bool:
         """See :meth:`BaseEngine.is_delisted`."""
