@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import accumulate
+from typing import Final
 
 from matchengine.edge.request_errors import ForbiddenError, InvalidArgumentError
 from matchengine.exchange.gateway_sessions import (
@@ -16,9 +18,12 @@ from matchengine.exchange.gateway_sessions import (
     read_answer,
 )
 from matchengine.exchange.grants import TRADER
+from matchengine.exchange.layout import COMMAND
 from matchengine.security.caller import CALLER
 from matchengine.service.batches import check_size
 from matchengine.v1 import exchange_pb2 as pb
+
+_ACTIONS: Final = frozenset(SessionAction)
 
 
 def require_gateway() -> None:
@@ -40,27 +45,27 @@ def pack_request(request: pb.ChangeGatewaySessionsRequest) -> bytes:
     return batch
 
 
-def ordered_changes(commands: Sequence[pb.Command], sizes: Sequence[int]) -> list[OrderedChange]:
-    """The changes that stand at commands, which have so many records each; raises InvalidArgumentError."""
+def ordered_changes(commands: Sequence[pb.Command], records: Sequence[bytes]) -> list[OrderedChange]:
+    """The changes that stand at commands, each of which has its ``records``; raises InvalidArgumentError."""
     found: list[OrderedChange] = []
-    first = end = 0
-    for position, (command, size) in enumerate(zip(commands, sizes, strict=True)):
-        if command.HasField("session"):
-            if first < end:
-                raise InvalidArgumentError(f"session: command {position} belongs to that of an earlier command")
-            if command.session_commands > len(commands) - position:
-                # The others would be executed even if another gateway has the session.
-                raise InvalidArgumentError(
-                    f"session_commands: {command.session_commands} are more than the {len(commands) - position} left"
-                )
-            end = first + sum(sizes[position : position + command.session_commands])
-            found.append((first, end - first, _change(SessionAction.STORE, command.session)))
-        first += size
+    starts, free = [0, *accumulate(map(len, records))], 0
+    for position in [place for place, command in enumerate(commands) if command.HasField("session")]:
+        command = commands[position]
+        if position < free:
+            raise InvalidArgumentError(f"session: command {position} belongs to that of an earlier command")
+        free = position + command.session_commands
+        if free > len(commands):
+            # The others would be executed even if another gateway has the session.
+            raise InvalidArgumentError(
+                f"session_commands: {command.session_commands} are more than the {len(commands) - position} left"
+            )
+        first, end = starts[position] // COMMAND.size, starts[free] // COMMAND.size
+        found.append((first, end - first, _change(SessionAction.STORE, command.session)))
     return found
 
 
 def _change(action: int, session: pb.GatewaySession) -> SessionChange:
-    if action not in set(SessionAction):
+    if action not in _ACTIONS:
         raise InvalidArgumentError(f"action: {action} is not one of 1, 2 and 3")
     if not is_session_name(session.name):
         raise InvalidArgumentError(

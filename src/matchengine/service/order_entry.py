@@ -101,12 +101,14 @@ class _Batches:
     async def _pack(self, request: pb.SubmitRequest) -> bytes:
         if not request.commands:
             raise InvalidArgumentError("packed: empty, like commands; a request has exactly one of the two")
-        has_sessions = any(command.HasField("session") for command in request.commands)
+        # A list, because each pass over a repeated field makes new objects for its messages.
+        commands = request.commands[:]
+        has_sessions = any(command.HasField("session") for command in commands)
         if has_sessions:
             require_gateway()
             await require_level(self._node, "sessions of gateways", machine=4)
         await self.caught_up()
-        return self._translator.pack(request.commands, has_sessions=has_sessions)
+        return self._translator.pack(commands, has_sessions=has_sessions)
 
     async def caught_up(self) -> None:
         """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead."""

@@ -7,7 +7,7 @@ A string that cannot be translated does not fail the call.  Its reason goes into
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from matchengine.answers import Answer, head
 from matchengine.edge.request_errors import InvalidArgumentError
@@ -70,14 +70,12 @@ class Translator:
         ``has_sessions`` says whether any of the commands changes the session of a gateway.
         """
         check_size("commands", BATCH_HEADER.size + len(commands) * COMMAND.size)
-        engine = engine_of(self._node)
-        level = level_of(self._node)
-        records = [_RECORDS[command.WhichOneof("command")](command, engine, level) for command in commands]
-        body = b"".join(records)
-        rest = b"".join([_texts(command) for command in commands]) if level > 1 else b""
+        batch = _Batch(engine_of(self._node), level_of(self._node))
+        records = [_RECORDS[command.WhichOneof("command")](command, batch) for command in commands]
+        body, rest = b"".join(records), b"".join(batch.texts)
         kind = KIND_TEXT_ORDERS if rest else KIND_ORDERS
         if has_sessions:
-            changes = ordered_changes(commands, [len(each) // COMMAND.size for each in records])
+            changes = ordered_changes(commands, records)
             kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
         # Some commands consist of two records.
         check_size("commands", BATCH_HEADER.size + len(body) + len(rest))
@@ -130,33 +128,36 @@ def require_reports(sequence: int, answer: Answer) -> None:
 
 # --- commands ------------------------------------------------------------------------------
 
-
-class _Amounts(NamedTuple):
-    """A price and a quantity in an instrument's units, or the first reason against one of them."""
-
-    instrument: int
-    invalid: int
-    price: int
-    quantity: int
+#: The instrument, the first reason against a price or a quantity, and both in its units.
+_Amounts: TypeAlias = tuple[int, int, int, int]
+_NO_AMOUNT: Final = (0, Reason.NONE)
+#: As numbers: to look up a member of an enum takes as long as to read a field of an order.
+_NEW, _POST_ONLY, _SELF_TRADE = int(CommandType.NEW), int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
 
 
-def _amounts(engine: MatchingEngine, symbol: str, price: str | None, quantity: str | None) -> _Amounts:
-    """``price`` or ``quantity`` is None where a command has none."""
-    instrument = engine.find_instrument(symbol)
-    if instrument is None:
-        return _Amounts(0, Reason.UNKNOWN_INSTRUMENT, 0, 0)
-    ticks, reason = (0, Reason.NONE) if price is None else parse_price(instrument, price)
-    lots = 0
-    if not reason and quantity is not None:
-        lots, reason = parse_quantity(instrument, quantity)
-    return _Amounts(instrument.number, reason, ticks, lots)
+class _Batch:
+    """What the commands of one batch have in common; ``texts`` collects the records of new client ids."""
 
+    def __init__(self, engine: MatchingEngine, level: int) -> None:
+        self.engine = engine
+        self.level = level
+        self.texts: list[bytes] = []
 
-def _texts(command: pb.Command) -> bytes:
-    """The record of a new client id that is a text, or nothing."""
-    kind = command.WhichOneof("command")
-    text = command.new_order.text_id if kind == "new_order" else command.replace.text_id if kind == "replace" else ""
-    return pack_text(command.account, text) if text and number_of(text) >= FIRST_TEXT else b""
+    def amounts(self, symbol: str, price: str | None, quantity: str | None) -> _Amounts:
+        """``price`` or ``quantity`` is None where a command has none."""
+        instrument = self.engine.find_instrument(symbol)
+        if instrument is None:
+            return 0, Reason.UNKNOWN_INSTRUMENT, 0, 0
+        ticks, reason = _NO_AMOUNT if price is None else parse_price(instrument, price)
+        lots, reason = (0, reason) if reason or quantity is None else parse_quantity(instrument, quantity)
+        return instrument.number, reason, ticks, lots
+
+    def new_name(self, account: int, number: int, text: str) -> int:
+        """As :func:`order_name`, for an id that an order gets; the exchange has to learn it if it is a text."""
+        named = order_name(number, text, self.level)
+        if text and named >= FIRST_TEXT:
+            self.texts.append(pack_text(account, text))
+        return named
 
 
 def order_name(number: int, text: str, level: int) -> int:
@@ -186,34 +187,24 @@ def _level_of_terms(order: pb.NewOrder) -> int:
     return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
 
 
-def _new_order(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
-    order = command.new_order
-    no_price = not order.price and (order.ord_type in (pb.ORD_TYPE_MARKET, pb.ORD_TYPE_STOP) or bool(order.peg))
-    instrument, invalid, price, quantity = _amounts(
-        engine, order.symbol, None if no_price else order.price, order.quantity
-    )
+def _new_order(command: pb.Command, batch: _Batch) -> bytes:
+    # Each field is read once, because that makes a new object each time.
+    order, account = command.new_order, command.account
+    text, ord_type = order.price, order.ord_type
+    has_price = text or not (ord_type in (pb.ORD_TYPE_MARKET, pb.ORD_TYPE_STOP) or order.peg)
+    instrument, invalid, price, quantity = batch.amounts(order.symbol, text if has_price else None, order.quantity)
     terms = b""
     if _has_terms(order):
         # Below their level the terms would be taken for a command, or not be seen.  The exchange rejects other new
         # values itself.
-        is_known = level >= _level_of_terms(order)
-        terms, invalid = _terms(order, engine, level, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
-    kind = _small(order.ord_type, 15) | _TIMES_IN_FORCE.get(order.time_in_force, 15) << 4
-    flags = OrderFlag.POST_ONLY * order.post_only | _small(order.self_trade, 7) * OrderFlag.SELF_TRADE
-    side = _small(order.side, 255)
-    return terms + COMMAND.pack(
-        CommandType.NEW,
-        side,
-        kind,
-        flags,
-        instrument,
-        command.account,
-        invalid,
-        order_name(order.cl_ord_id, order.text_id, level),
-        0,
-        price,
-        quantity,
-    )
+        is_known = batch.level >= _level_of_terms(order)
+        terms, invalid = (
+            _terms(order, batch.engine, batch.level, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
+        )
+    kind = _small(ord_type, 15) | _TIMES_IN_FORCE.get(order.time_in_force, 15) << 4
+    flags = _POST_ONLY * order.post_only | _small(order.self_trade, 7) * _SELF_TRADE
+    side, name = _small(order.side, 255), batch.new_name(account, order.cl_ord_id, order.text_id)
+    return terms + COMMAND.pack(_NEW, side, kind, flags, instrument, account, invalid, name, 0, price, quantity)
 
 
 def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
@@ -276,10 +267,10 @@ def format_trail(instrument: Instrument, distance: int) -> str:
     return format_price(instrument, distance) if distance else ""
 
 
-def _cancel_all(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
-    request, number, invalid = command.cancel_all, 0, Reason.NONE
+def _cancel_all(command: pb.Command, batch: _Batch) -> bytes:
+    request, number, invalid, level = command.cancel_all, 0, Reason.NONE, batch.level
     if request.symbol:
-        instrument = engine.find_instrument(request.symbol)
+        instrument = batch.engine.find_instrument(request.symbol)
         number, invalid = (0, Reason.UNKNOWN_INSTRUMENT) if instrument is None else (instrument.number, invalid)
     timer = b""
     if request.HasField("after"):
@@ -289,23 +280,23 @@ def _cancel_all(command: pb.Command, engine: MatchingEngine, level: int) -> byte
     return timer + COMMAND.pack(CommandType.CANCEL_ALL, side, 0, 0, number, command.account, invalid, 0, 0, 0, 0)
 
 
-def _cancel(command: pb.Command, _engine: MatchingEngine, level: int) -> bytes:
-    target = order_name(command.cancel.orig_cl_ord_id, command.cancel.orig_text_id, level)
+def _cancel(command: pb.Command, batch: _Batch) -> bytes:
+    target = order_name(command.cancel.orig_cl_ord_id, command.cancel.orig_text_id, batch.level)
     return COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 0, command.account, 0, 0, target, 0, 0)
 
 
-def _reduce(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
-    instrument, invalid, price, quantity = _amounts(engine, command.symbol, None, command.reduce.quantity)
-    target = order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, level)
+def _reduce(command: pb.Command, batch: _Batch) -> bytes:
+    instrument, invalid, price, quantity = batch.amounts(command.symbol, None, command.reduce.quantity)
+    target = order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, batch.level)
     return COMMAND.pack(CommandType.REDUCE, 0, 0, 0, instrument, command.account, invalid, 0, target, price, quantity)
 
 
-def _replace(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
-    change = command.replace
+def _replace(command: pb.Command, batch: _Batch) -> bytes:
+    change, level = command.replace, batch.level
     keeps_price = bool(level) and not change.price
     keeps_quantity = bool(level) and not change.quantity
-    instrument, invalid, price, quantity = _amounts(
-        engine, command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
+    instrument, invalid, price, quantity = batch.amounts(
+        command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
     )
     flags = (
         OrderFlag.QUANTITY_IS_LEAVES * change.quantity_is_leaves
@@ -323,19 +314,19 @@ def _replace(command: pb.Command, engine: MatchingEngine, level: int) -> bytes:
         instrument,
         command.account,
         invalid or _fault_of_optional_name(change.text_id, level),
-        order_name(change.cl_ord_id, change.text_id, level),
+        batch.new_name(command.account, change.cl_ord_id, change.text_id),
         order_name(change.orig_cl_ord_id, change.orig_text_id, level),
         price,
         quantity,
     )
 
 
-def _nothing(command: pb.Command, _engine: MatchingEngine, _level: int) -> bytes:
+def _nothing(command: pb.Command, _batch: _Batch) -> bytes:
     """A command without content: the engine rejects type 0."""
     return COMMAND.pack(0, 0, 0, 0, 0, command.account, 0, 0, 0, 0, 0)
 
 
-_RECORDS: Final[dict[str | None, Callable[[pb.Command, MatchingEngine, int], bytes]]] = {
+_RECORDS: Final[dict[str | None, Callable[[pb.Command, _Batch], bytes]]] = {
     "new_order": _new_order,
     "cancel": _cancel,
     "reduce": _reduce,
