@@ -14,6 +14,8 @@ from functools import lru_cache
 from typing import Final, TypeAlias
 from zlib import adler32
 
+import msgspec
+
 BEGIN: Final = "FIX.4.4"
 #: The largest message, from the length to the checksum.
 MAX_BODY_BYTES: Final = 16_384
@@ -35,7 +37,7 @@ _CHECKSUM_BYTES: Final = 7
 _TAG: Final = re.compile(r"0|-?[1-9][0-9]{0,8}")
 
 
-class Message:
+class Message(msgspec.Struct, eq=False, gc=False):
     """A message with the ``values`` of the fields between its type and its checksum, by their tags.
 
     ``fields`` has all of them in their order, and is needed if a tag occurs several times: ``values`` has the last
@@ -43,19 +45,14 @@ class Message:
     message was processed before, and only its answer may be lost.
     """
 
-    __slots__ = ("_fields", "begin", "is_correct", "is_known", "numbering", "type", "values")
-
-    def __init__(
-        self, begin: str, kind: str, values: dict[int, str], fields: Sequence[tuple[int, str]] | None = None
-    ) -> None:
-        self.begin = begin
-        self.type = kind
-        self.values = values
-        self._fields = fields
-        #: Whether the dictionary has found no mistake.
-        self.is_correct = False
-        self.numbering = 0
-        self.is_known = False
+    begin: str
+    type: str
+    values: dict[int, str]
+    _fields: Sequence[tuple[int, str]] | None = None
+    #: Whether the dictionary has found no mistake.
+    is_correct: bool = False
+    numbering: int = 0
+    is_known: bool = False
 
     @property
     def fields(self) -> Sequence[tuple[int, str]]:
@@ -156,8 +153,7 @@ def pack(fields: Fields) -> str:
 
 def frame(kind: str, fields: str) -> bytes:
     """The message of a type with packed fields; what is not in Latin-1 becomes a question mark."""
-    body = f"35={kind}\x01{fields}"
-    data = f"{_START}{len(body)}\x01{body}".encode("latin-1", "replace")
+    data = f"{_START}{len(kind) + len(fields) + 4}\x0135={kind}\x01{fields}".encode("latin-1", "replace")
     return data + _end_of(data)
 
 

@@ -89,9 +89,11 @@ class MessageExecutor:
         commands: list[pb.Command] = []
         senders: list[Message] = []
         refused: list[tuple[Message, str]] = []
+        # As parts of one message, the commands share its memory.  Each on its own would allocate several blocks.
+        make = pb.SubmitRequest().commands.add
         for message in messages:
             try:
-                commands.append(command_of(message, self._account))
+                commands.append(command_of(message, self._account, make))
             except ValueError as error:
                 refused.append((message, str(error)))
                 continue

@@ -6,13 +6,17 @@ exchange, which names the first broken rule.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from decimal import Decimal
-from typing import Final
+from typing import Any, Final, TypeAlias
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.fix.codec import Message
 from matchengine.fix.times import parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
+
+#: Fields of a protobuf message by their names.  To make it of these is quicker than to set them one by one.
+_Fields: TypeAlias = dict[str, Any]
 
 #: OrdType (40).
 _ORD_TYPES: Final = {
@@ -51,51 +55,49 @@ def check_account(message: Message, account: int) -> None:
         raise ValueError(f"Account(1) {named[:40]!r} is not {account}, the account of this session")
 
 
-def command_of(message: Message, account: int) -> pb.Command:
-    """The command for a checked message of the types D, F, G or q."""
+def command_of(message: Message, account: int, make: Callable[..., pb.Command] = pb.Command) -> pb.Command:
+    """The command for a checked message of the types D, F, G or q; ``make`` makes it of its fields."""
     if 1 in message.values:
         check_account(message, account)
-    # Messages are filled in place, because they would be copied into their command.
-    command = pb.Command()
-    command.account = account
     if message.type == "D":
-        _fill_order(command.new_order, message)
-        return command
-    command.symbol = message.get(55)
+        return make(account=account, new_order=_order(message))
+    symbol = message.get(55)
     if message.type == "F":
-        command.cancel.orig_text_id = message.get(41)
-    elif message.type == "G":
-        _fill_replacement(command.replace, message)
-    else:
-        command.cancel_all.CopyFrom(_mass_cancel(message))
-    return command
+        return make(account=account, symbol=symbol, cancel={"orig_text_id": message.get(41)})
+    if message.type == "G":
+        return make(account=account, symbol=symbol, replace=_replacement(message))
+    return make(account=account, symbol=symbol, cancel_all=_mass_cancel(message))
 
 
-def _fill_order(order: pb.NewOrder, message: Message) -> None:
+def _order(message: Message) -> _Fields:
     values = message.values
-    order.text_id = values[11]
-    order.symbol = values[55]
-    order.side = _side(message)
-    order.quantity = _quantity(message)
-    order.price = values.get(44, "")
-    order.time_in_force = time_in_force = TIMES_IN_FORCE[values.get(59, "")]
+    time_in_force = TIMES_IN_FORCE[values.get(59, "")]
+    order: _Fields = {
+        "text_id": values[11],
+        "symbol": values[55],
+        "side": _side(message),
+        "quantity": _quantity(message),
+        "price": values.get(44, ""),
+        "time_in_force": time_in_force,
+    }
     if values[40] == PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
-        _fill_pegged(order, message)
+        order |= _pegged(message)
     else:
-        order.ord_type = _ORD_TYPES[values[40]]
+        order["ord_type"] = _ORD_TYPES[values[40]]
     if 99 in values:
-        order.stop_price = values[99]
+        order["stop_price"] = values[99]
     if 18 in values:
-        order.post_only = _POST_ONLY in values[18]
+        order["post_only"] = _POST_ONLY in values[18]
     if 110 in values:
-        order.min_quantity = values[110]
+        order["min_quantity"] = values[110]
     if 111 in values:
-        order.display_quantity = values[111]
+        order["display_quantity"] = values[111]
     if time_in_force == pb.TIME_IN_FORCE_GTD:
-        order.expire_time = _expire_time(message)
+        order["expire_time"] = _expire_time(message)
     elif 126 in values or 432 in values:
         # The order could live longer than its sender wants.
         raise ValueError("ExpireTime(126) and ExpireDate(432) need a TimeInForce(59) 6")
+    return order
 
 
 def peg_of(message: Message) -> str:
@@ -103,7 +105,7 @@ def peg_of(message: Message) -> str:
     return message.get(18).replace(_POST_ONLY, "").strip()
 
 
-def _fill_pegged(order: pb.NewOrder, message: Message) -> None:
+def _pegged(message: Message) -> _Fields:
     """An order whose price comes from the best prices, or whose stop price follows the trades."""
     how, offset = peg_of(message), message.get(211)
     is_fixed = message.get(835) == FIXED
@@ -116,14 +118,12 @@ def _fill_pegged(order: pb.NewOrder, message: Message) -> None:
     if not is_trailing:
         if message.get(836) == BASIS_POINTS:
             raise ValueError("PegOffsetType(836) 1 is only for trailing stops")
-        order.ord_type = pb.ORD_TYPE_LIMIT
-        order.peg = PEGS[how]
-        order.peg_offset = offset
-        order.floating = not is_fixed
-        return
+        return {"ord_type": pb.ORD_TYPE_LIMIT, "peg": PEGS[how], "peg_offset": offset, "floating": not is_fixed}
     distance = offset.removeprefix("-")
-    order.trail = f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance
-    order.ord_type = pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP
+    return {
+        "ord_type": pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP,
+        "trail": f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance,
+    }
 
 
 def _expire_time(message: Message) -> int:
@@ -133,18 +133,19 @@ def _expire_time(message: Message) -> int:
     raise ValueError("TimeInForce(59) 6 needs an ExpireTime(126) or an ExpireDate(432)")
 
 
-def _fill_replacement(change: pb.ReplaceOrder, message: Message) -> None:
+def _replacement(message: Message) -> _Fields:
     values = message.values
     if values[11] == values[41]:
         # Reports about the order could not tell which of the two requests they answer.
         raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
-    change.orig_text_id = values[41]
-    change.text_id = values[11]
-    # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
-    change.price = "" if values.get(835) == FIXED else values.get(44, "")
-    change.quantity = _quantity(message)
-    if 18 in values:
-        change.post_only = _POST_ONLY in values[18]
+    return {
+        "orig_text_id": values[41],
+        "text_id": values[11],
+        # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
+        "price": "" if values.get(835) == FIXED else values.get(44, ""),
+        "quantity": _quantity(message),
+        "post_only": _POST_ONLY in values.get(18, ""),
+    }
 
 
 def _mass_cancel(message: Message) -> pb.CancelAll:
