@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Any, Final, NamedTuple
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.decimals import format_price, format_quantity, format_units
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.layout import TRADE
+from matchengine.exchange.layout import REPORT, TRADE
 from matchengine.exchange.types import ExecType, Reason
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -56,6 +56,83 @@ def add_trades(response: pb.TradesResponse, trades: Iterable[TradeRow]) -> None:
     add = response.trades.add
     for trade in trades:
         add(**msgspec.structs.asdict(trade))
+
+
+class ReportRow(msgspec.Struct, gc=False):
+    """What the message ``Report`` says about an order, in an object that is many times quicker to make and to read."""
+
+    exec_type: str
+    ord_status: str
+    side: int
+    reason: str
+    symbol: str
+    account: int
+    order_id: int
+    cl_ord_id: int
+    orig_cl_ord_id: int
+    text_id: str
+    orig_text_id: str
+    trade_id: int
+    price: str
+    last_px: str
+    last_qty: str
+    leaves_qty: str
+    cum_qty: str
+    exchange_time: int
+
+
+#: Both have the fields of a row.
+AnyReport: TypeAlias = ReportRow | pb.Report
+
+
+class _Decimals(dict[int, str]):
+    """The decimal strings of ticks or lots, each of which is made when it is first needed."""
+
+    def __init__(self, step: int, decimals: int) -> None:
+        self._step = step
+        self._decimals = decimals
+
+    def __missing__(self, steps: int) -> str:
+        self[steps] = text = format_units(steps * self._step, self._decimals)
+        return text
+
+
+#: The end of a mass cancellation may have none.
+_NO_INSTRUMENT: Final[tuple[str, Mapping[int, str], Mapping[int, str]]] = ("", {}, {})
+
+
+def report_rows(
+    parts: Iterable[pb.PackedReports.Part], instruments: Iterable[Instrument], texts: Mapping[int, str]
+) -> list[ReportRow]:
+    """Packed reports of an account's feed, translated; LookupError if an instrument or a text is missing."""
+    rows = []
+    known = {
+        each.number: (
+            each.symbol,
+            _Decimals(each.tick_size, each.price_decimals),
+            _Decimals(each.lot_size, each.quantity_decimals),
+        )
+        for each in instruments
+    }
+    for part in parts:
+        time = part.exchange_time
+        for (
+            kind, status, side, reason, _, number, account, order_id, name, orig, trade_id,
+            ticks, last_ticks, last_lots, leaves_lots, cum_lots,
+        ) in REPORT.iter_unpack(part.records):  # fmt: skip
+            symbol, prices, quantities = known.get(number, _NO_INSTRUMENT)
+            if kind == _ALL_CANCELED:
+                price = last_px = last_qty = leaves_qty = cum_qty = ""
+            else:
+                price = prices[ticks] if ticks else ""
+                leaves_qty, cum_qty = quantities[leaves_lots], quantities[cum_lots]
+                last_px, last_qty = (prices[last_ticks], quantities[last_lots]) if last_lots else ("", "")
+            text, orig_text = (texts[name], texts[orig]) if name >= FIRST_TEXT or orig >= FIRST_TEXT else ("", "")
+            rows.append(ReportRow(
+                chr(kind), chr(status), side, reason_name(reason) if reason else "", symbol, account, order_id,
+                name, orig, text, orig_text, trade_id, price, last_px, last_qty, leaves_qty, cum_qty, time,
+            ))  # fmt: skip
+    return rows
 
 
 class ReportNames(NamedTuple):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
+from matchengine.client.feed_batches import ReportBatch
 from matchengine.fix import link as link_module
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.fix_client import FixClient
@@ -43,7 +44,7 @@ class Exchange:
             await asyncio.sleep(0)
             found = min(10, self.reports - after)
             after += found
-            yield pb.ReportsResponse(sequence=after, reports=[REPORT] * found)
+            yield ReportBatch(pb.ReportsResponse(sequence=after, reports=[REPORT] * found))
 
 
 class SlowReader(asyncio.Transport):

@@ -351,3 +351,15 @@ def test_a_client_that_asks_for_what_is_not_kept_any_more_is_told_anew(monkeypat
     line.say("0", 4, (112, 5))
     line.say("2", 5, (7, 2), (16, 0))
     assert not line.session.lacks_some
+
+
+def test_messages_that_were_sent_together_are_sent_again_singly_and_forgotten_in_rows(monkeypatch):
+    monkeypatch.setattr(session_module, "MOST_KEPT", 4)
+    monkeypatch.setattr(session_module, "_MOST_IN_ROW", 3)
+    line = Line()
+    line.session.send_packed("8", [f"17=\xe4{number}\x01" for number in range(2, 10)], line.now, is_kept=True)
+    assert line.answers(shown=[17]) == [f"8 {number} \xe4{number}" for number in range(2, 10)]
+    assert (line.session.forgotten, line.session.last_kept) == (4, 9)
+    assert line.say("2", 2, (7, 6), (16, 8), shown=[17, 43]) == ["8 6 \xe46 Y", "8 7 \xe47 Y", "8 8 \xe48 Y"]
+    assert line.say("2", 3, (7, 7), (16, 5)) == []
+    assert line.say("2", 4, (7, 3), (16, 5), shown=[17, 36]) == ["4 3 5", "8 5 \xe45"]

@@ -30,4 +30,4 @@ def run_trades(data: bytes) -> None:
 
 def run_reports(data: bytes) -> None:
     batch = ReportBatch(pb.ReportsResponse.FromString(data))
-    assert batch.count == len(batch.reports)
+    assert batch.count == len(batch.rows()) == len(batch.reports)

@@ -10,12 +10,14 @@ import grpc
 import pytest
 from feed_market import Market, order, take
 
+from matchengine.client.feed_batches import ReportBatch
 from matchengine.exchange.types import Side
 from matchengine.feeds.feeds import AccountFeeds
 from matchengine.feeds.positions import AccountPositions
-from matchengine.service import feeds, followers, many_reports
+from matchengine.service import account_reports, feeds, followers, many_reports
 from matchengine.service.account_reports import AccountReports
 from matchengine.service.work_share import SHARE, TRADERS_SHARE, WorkShare
+from matchengine.typed_records import ReportRow
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
@@ -142,6 +144,32 @@ async def test_a_node_that_has_forgotten_reports_leaves_them_to_another_one_also
         served.restore(list(served.snapshot()))
         async with aclosing(reports.batches(1, 2)) as batches:
             assert await names_in(batches, 3) == [3, 4, 5]
+
+
+async def test_a_shared_stream_has_packed_reports_unless_they_are_few(market):
+    async with market() as (exchange, reader), shared(reader) as reports, aclosing(reports.batches(1, 0)) as batches:
+        await take(batches, 1)
+        for names, form in ((range(1, 8), pb.Report), (range(8, 16), ReportRow)):
+            exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in names))
+            (batch,) = await take(batches, 1)
+            assert [(type(row), row.cl_ord_id) for row in batch.rows()] == [(form, name) for name in names]
+
+
+@pytest.mark.parametrize(("packed", "counts"), [(False, [6, 4]), (True, [9, 1])])
+async def test_the_messages_of_a_shared_stream_are_bounded_in_both_forms(market, monkeypatch, packed, counts):
+    """Older gateways do not ask for packed reports, and could not read them."""
+    monkeypatch.setattr(followers.Followers, "packed_per_slice", 9)
+    for module in (many_reports, account_reports):
+        monkeypatch.setattr(module, "UPDATES_PER_SLICE", 6)
+    async with market() as (exchange, reader):
+        stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).ManyReports()
+        await stream.write(pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=1, packed=packed)))
+        await stream.read()
+        exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in range(1, 11)))
+        for count in counts:
+            (part,) = (await stream.read()).parts
+            assert (ReportBatch(part.response).count, part.response.HasField("packed")) == (count, packed)
+        stream.cancel()
 
 
 async def test_a_shared_stream_of_a_node_that_is_behind_ends(market, monkeypatch):

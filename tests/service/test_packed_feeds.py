@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 from contextlib import aclosing
+from operator import attrgetter
 from types import SimpleNamespace
 
 import msgspec
@@ -23,7 +24,7 @@ from matchengine.feeds.feed import Span
 from matchengine.feeds.history import AppliedBatch
 from matchengine.service import feeds, followers, rests
 from matchengine.service.instruments import pack_instrument
-from matchengine.typed_records import reason_name
+from matchengine.typed_records import ReportRow, reason_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
@@ -56,6 +57,12 @@ def reports_in(told):
     return [report for response in told for report in ReportBatch(response).reports]
 
 
+def rows_in(told):
+    """Before ``reports_in``, which makes packed reports typed."""
+    fields = attrgetter(*ReportRow.__struct_fields__)
+    return [fields(row) for response in told for row in ReportBatch(response).rows()]
+
+
 def trades_in(told):
     return [trade for response in told for trade in TradeBatch(response).trades]
 
@@ -75,6 +82,7 @@ async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, mo
             typed = await reports_told(exchange, reader, account, packed=False, after=after)
             assert not any(each.reports for each in packed)
             assert sum(ReportBatch(each).count for each in packed) == packed[-1].sequence - after > 0
+            assert rows_in(packed) == rows_in(typed)
             assert reports_in(packed) == [report for each in typed for report in each.reports]
         packed, typed = [await trades_told(exchange, reader, packed=form) for form in (True, False)]
         assert not any(each.trades for each in packed)
@@ -88,7 +96,9 @@ async def test_packed_reports_come_with_their_instruments_texts_and_positions(ma
         exchange.put(rules_batch((Rule.POSITIONS, 1), instrument=258))
         exchange.send(order(1, Side.SELL, 9, 7, instrument=258), order(2, Side.SELL, 9, 7))
         exchange.put(text_batch([(1, "mine")], order(number_of("mine"), Side.BUY, 4, 7, instrument=258)))
-        found = reports_in(await reports_told(exchange, reader, 1, packed=True))
+        packed, typed = [await reports_told(exchange, reader, 1, packed=form) for form in (True, False)]
+        assert rows_in(packed) == rows_in(typed)
+        found = reports_in(packed)
         assert [(each.symbol, each.price, each.text_id, each.position) for each in found] == [
             ("I258", "3.5", "", ""),
             ("ACME", "0.07", "", ""),

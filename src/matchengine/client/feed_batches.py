@@ -13,7 +13,7 @@ from functools import cached_property
 
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import REPORT, TRADE
-from matchengine.typed_records import ReportNames, TradeRow, fill_in_report, trade_rows
+from matchengine.typed_records import AnyReport, ReportNames, TradeRow, fill_in_report, report_rows, trade_rows
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -64,10 +64,6 @@ class ReportBatch:
     @property
     def reports(self) -> Sequence[pb.Report]:
         """The reports, the oldest first."""
-        return self.typed().reports
-
-    def typed(self) -> pb.ReportsResponse:
-        """The response as a node sends it to a client that does not ask for packed records."""
         response = self._response
         if response.HasField("packed"):
             try:
@@ -75,11 +71,21 @@ class ReportBatch:
             except (struct.error, LookupError) as error:
                 raise ValueError(f"packed: the reports do not fit their texts and positions: {error!r}") from error
             response.ClearField("packed")
-        return response
+        return response.reports
+
+    def rows(self) -> Sequence[AnyReport]:
+        """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
+        if not self._response.HasField("packed"):
+            return self._response.reports
+        packed = self._response.packed
+        try:
+            return report_rows(packed.parts, map(_instrument, packed.instruments), _texts(packed))
+        except (struct.error, LookupError) as error:
+            raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 
 
 def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None:
-    instruments, texts = {each.instrument: _instrument(each) for each in packed.instruments}, dict(packed.texts)
+    instruments, texts = {each.instrument: _instrument(each) for each in packed.instruments}, _texts(packed)
     names, add = ReportNames(instruments.get, lambda _account, number: texts[number]), response.reports.add
     for part in packed.parts:
         index, time = part.index, part.exchange_time
@@ -87,6 +93,11 @@ def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None
             fill_in_report(add(index=index, exchange_time=time), fields, names)
     for place, position in packed.positions.items():
         response.reports[place].position = position
+
+
+def _texts(packed: pb.PackedReports) -> dict[int, str]:
+    texts = packed.texts
+    return {number: texts[number] for number in texts}
 
 
 def _instrument(told: pb.Instrument) -> Instrument:

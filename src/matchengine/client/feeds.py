@@ -190,7 +190,7 @@ class SharedReports:
                     followed = self._followed.get(part.number)
                     if followed is not None:
                         followed.after = part.response.sequence
-                        followed.batches.put_nowait(part.response)
+                        followed.batches.put_nowait(ReportBatch(part.response))
 
     def _open(self, stub: FeedsStub, _after: int | None) -> Any:
         # gRPC does not end the task that waits for the requests of a call that has failed.
@@ -200,7 +200,7 @@ class SharedReports:
             self._requests.put_nowait(followed.request(number))
         return stub.ManyReports(_taken_from(self._requests))
 
-    async def batches(self, account: int, after: int) -> AsyncGenerator[pb.ReportsResponse]:
+    async def batches(self, account: int, after: int) -> AsyncGenerator[ReportBatch]:
         """See :func:`report_batches`."""
         self._last_number += 1
         number, followed = self._last_number, _Followed(account, after)
@@ -216,7 +216,7 @@ class SharedReports:
         # Other nodes may know what is missing.  A stream of its own asks them all.
         async with aclosing(report_batches(self._nodes, account, after)) as batches:
             async for own in batches:
-                yield own.typed()
+                yield own
 
 
 class _Followed:
@@ -225,11 +225,12 @@ class _Followed:
     def __init__(self, account: int, after: int) -> None:
         self.account = account
         self.after = after
-        self.batches: asyncio.Queue[pb.ReportsResponse] = asyncio.Queue()
+        self.batches: asyncio.Queue[ReportBatch] = asyncio.Queue()
 
     def request(self, number: int) -> pb.ManyReportsRequest:
         """What has to be asked for now."""
-        return pb.ManyReportsRequest(number=number, begin=pb.ReportsRequest(account=self.account, after=self.after))
+        begin = pb.ReportsRequest(account=self.account, after=self.after, packed=True)
+        return pb.ManyReportsRequest(number=number, begin=begin)
 
 
 async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:

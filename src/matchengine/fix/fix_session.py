@@ -11,7 +11,7 @@ has begun also asks for messages that were processed there, because their answer
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -54,9 +54,11 @@ _WITHOUT_HEARTBEATS: Final = 30 * SECOND
 _LOGOUT: Final = 2 * SECOND
 #: After this time, what was not sent again is requested once more.
 _RESEND: Final = 10 * SECOND
-#: Messages that are kept for a ResendRequest; older ones are replaced by a gap fill.
+#: Messages that are kept for a ResendRequest, and the rest of their row; older ones are replaced by a gap fill.
 MOST_KEPT: Final = 10_000
-#: Bytes of their bodies.  A client may ask for all of them at once, and is disconnected if they are too many to read.
+#: Messages of a row, which are kept and forgotten together.
+_MOST_IN_ROW: Final = 100
+#: Bytes of all kept bodies.  A client may ask for them at once, and is disconnected if they are too many to read.
 _MOST_KEPT_BYTES: Final = 4 * 2**20
 #: Messages that may wait for those before them; further ones are dropped, because they will be sent again.
 _MOST_EARLY: Final = 1_000
@@ -69,16 +71,19 @@ _MOST_REPEATED: Final = 64
 _ROUTES: Final = ((115, 128), (116, 129), (144, 145), (128, 115), (129, 116), (145, 144))
 
 
-class SentMessage(msgspec.Struct, frozen=True, gc=False):
-    """A message as it is needed to send it again.
+class _SentRow(msgspec.Struct, frozen=True, gc=False):
+    """``count`` messages from the number ``first`` on, as they are needed to send them again.
 
-    Sessions keep many, which the garbage collector need not visit.
+    Sessions keep many and hardly ever read them, so the bodies of a row are one object, in MessagePack.
     """
 
-    number: int
+    first: int
+    count: int
     kind: str
     sending_time: str
-    body: str
+    bodies: bytes
+    #: Of the bodies as they are sent.
+    size_bytes: int
 
 
 class FixSession:
@@ -123,12 +128,10 @@ class FixSession:
         self._ids = f"49={own_id}\x0156={peer_id}\x01"
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
-        self._sent: deque[SentMessage] = deque()
-        self._kept_bytes = 0
+        self._sent: deque[_SentRow] = deque()
+        self._kept = self._kept_bytes = 0
         self._heartbeat = 0
         self._heard = self._spoke = 0
-        #: ``_spoke`` as a text, which the messages of one moment share.
-        self._sending_time = format_time(0)
         #: When the TestRequest was sent that a silent side has to answer, or 0.
         self._tested = 0
         #: When a Logout was sent that has no answer yet, or 0.
@@ -170,7 +173,7 @@ class FixSession:
             self.next_in = self.next_out = self._answered = self._known = 1
             self.read, self.last_kept = 1, 0
             self._sent.clear()
-            self._kept_bytes = 0
+            self._kept = self._kept_bytes = 0
             self._early.clear()
             self.numbering += 1
         if number < self.next_in:
@@ -235,48 +238,60 @@ class FixSession:
 
     def send(self, kind: str, fields: Fields, now: int, *, is_kept: bool = False) -> None:
         """Send a message; one that ``is_kept`` is sent again if the other side asks for it, also when it comes back."""
-        self.send_packed(kind, pack(fields), now, is_kept=is_kept)
+        self.send_packed(kind, [pack(fields)], now, is_kept=is_kept)
 
-    def send_packed(self, kind: str, body: str, now: int, *, is_kept: bool = False) -> None:
-        """As :meth:`send`, with packed fields."""
-        if now != self._spoke:
-            self._spoke, self._sending_time = now, format_time(now)
-        number, time = self.next_out, self._sending_time
-        self.next_out += 1
+    def send_packed(self, kind: str, bodies: Sequence[str], now: int, *, is_kept: bool = False) -> None:
+        """As :meth:`send`, for one or more messages with packed fields."""
+        first, time = self.next_out, format_time(now)
+        self.next_out += len(bodies)
+        self._spoke = now
         if is_kept:
-            self._sent.append(SentMessage(number, kind, time, body))
-            self.last_kept = number
-            self._kept_bytes += len(body)
-            while len(self._sent) > MOST_KEPT or self._kept_bytes > _MOST_KEPT_BYTES:
-                oldest = self._sent.popleft()
-                self.forgotten = oldest.number
-                self._kept_bytes -= len(oldest.body)
-        self._write(kind, number, time, body)
+            for start in range(0, len(bodies), _MOST_IN_ROW):
+                some = bodies[start : start + _MOST_IN_ROW]
+                packed = msgspec.msgpack.encode(some)
+                self._keep(_SentRow(first + start, len(some), kind, time, packed, sum(map(len, some))))
+        self._write(kind, first, time, bodies)
+
+    def _keep(self, row: _SentRow) -> None:
+        sent = self._sent
+        sent.append(row)
+        self.last_kept = row.first + row.count - 1
+        self._kept += row.count
+        self._kept_bytes += row.size_bytes
+        while sent and (self._kept_bytes > _MOST_KEPT_BYTES or self._kept - sent[0].count >= MOST_KEPT):
+            oldest = sent.popleft()
+            self.forgotten = oldest.first + oldest.count - 1
+            self._kept -= oldest.count
+            self._kept_bytes -= oldest.size_bytes
 
     def ask_whether_read(self, now: int) -> None:
         """Ask whether the other side has read everything before this message; ``read`` will tell."""
         self.send(TEST_REQUEST, [(112, self.next_out)], now)
 
-    def _write(self, kind: str, number: int, sending_time: str, body: str) -> None:
+    def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
         if self.is_connected:
-            self.output += frame(kind, f"{self._ids}34={number}\x0152={sending_time}\x01{body}")
+            before, behind = f"{self._ids}34=", f"\x0152={sending_time}\x01"
+            self.output += b"".join([frame(kind, f"{before}{n}{behind}{body}") for n, body in enumerate(bodies, first)])
             if len(self.output) > _MOST_OUTPUT:
                 self.disconnected("the client asks for too much at a time")
 
     def _send_again(self, first: int, last: int, now: int) -> None:
         """Send the kept messages from ``first`` to ``last`` again, and a gap fill for each row of others."""
+        if first > last:
+            return
         time = format_time(now)
         gap = first
-        for message in (each for each in self._sent if first <= each.number <= last):
-            number = message.number
+        for row in (each for each in self._sent if first < each.first + each.count and each.first <= last):
+            number, again = max(first, row.first), pack([(43, "Y"), (122, row.sending_time)])
+            bodies = msgspec.msgpack.decode(row.bodies)[number - row.first : last + 1 - row.first]
             self._fill_gap(gap, number, time)
-            self._write(message.kind, number, time, pack([(43, "Y"), (122, message.sending_time)]) + message.body)
-            gap = number + 1
+            self._write(row.kind, number, time, [again + body for body in bodies])
+            gap = number + len(bodies)
         self._fill_gap(gap, last + 1, time)
 
     def _fill_gap(self, first: int, end: int, time: str) -> None:
         if first < end:
-            self._write(SEQUENCE_RESET, first, time, pack([(43, "Y"), (122, time), (123, "Y"), (36, end)]))
+            self._write(SEQUENCE_RESET, first, time, [pack([(43, "Y"), (122, time), (123, "Y"), (36, end)])])
 
     def reject(self, message: Message, problem: Problem, now: int) -> None:
         """Say what is wrong with a message."""

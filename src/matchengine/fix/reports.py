@@ -11,6 +11,7 @@ import msgspec
 from matchengine.fix.codec import Message
 from matchengine.fix.order_terms import SentTerms, told_terms
 from matchengine.fix.times import format_time
+from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
 
 Body: TypeAlias = list[tuple[int, str | int]]
@@ -69,7 +70,7 @@ class OrderReports:
         #: Reports tell when these are outdated.
         self.sent = SentTerms()
 
-    def packed(self, report: pb.Report, position: int) -> str:
+    def packed(self, report: AnyReport, position: int) -> str:
         """The packed fields of an ExecutionReport for the report at a position of the account's feed.
 
         There is none for the end of a mass cancellation, which is told by its answer.
@@ -114,7 +115,7 @@ class OrderReports:
             f"151={leaves}\x0114={traded}\x016={average}\x0160={time}\x01"
         )
 
-    def _next_average(self, report: pb.Report, *, is_over: bool) -> str:
+    def _next_average(self, report: AnyReport, *, is_over: bool) -> str:
         """The average price after a report."""
         if report.exec_type == _TRADE:
             self.count(report)
@@ -132,7 +133,7 @@ class OrderReports:
             self._ended_before, self._ended = self._ended, {}
         self._ended[order_id] = traded
 
-    def _names(self, report: pb.Report, name: str) -> str:
+    def _names(self, report: AnyReport, name: str) -> str:
         """ClOrdID and the field of OrigClOrdID, if there is one, for a report about a request that has a target.
 
         A cancellation has the id of its request, if this session has sent it.  One without a target is due to something
@@ -157,7 +158,7 @@ class OrderReports:
             if not requests:
                 del self.cancels[order]
 
-    def count(self, report: pb.Report) -> None:
+    def count(self, report: AnyReport) -> None:
         """Add a trade to what its order has traded, unless the first ones are not known."""
         _, before = self._amounts.get(report.order_id, ("", None))
         if before is not None or report.cum_qty == report.last_qty:
@@ -180,7 +181,7 @@ class OrderReports:
             known.clear()
 
 
-def exec_id(report: pb.Report, position: int) -> str:
+def exec_id(report: AnyReport, position: int) -> str:
     """ExecID (17): the same from every gateway, and never given twice.
 
     A cluster that was restored from a backup gives positions a second time, but at another time.

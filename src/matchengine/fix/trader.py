@@ -12,7 +12,7 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import aclosing, suppress
 from itertools import islice
 from typing import Final, NamedTuple
@@ -29,6 +29,7 @@ from matchengine.fix.messages import QUERIES
 from matchengine.fix.queries import Queries, trades_up_to
 from matchengine.fix.reports import OrderReports
 from matchengine.fix.session_log import SessionLog, SessionLostError
+from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
 
 logger = logging.getLogger(__name__)
@@ -216,8 +217,7 @@ class FixTrader:
                 async for batch in batches:
                     if batch.gap:
                         break
-                    if batch.reports:
-                        self._tell(batch.reports)
+                    self._tell(batch.rows())
                     if link.is_behind:
                         break
             if batch.gap:
@@ -237,19 +237,21 @@ class FixTrader:
         await self.recall()
         await self.follow(link)
 
-    def _tell(self, news: Iterable[pb.Report]) -> None:
+    def _tell(self, news: Sequence[AnyReport]) -> None:
         """Send the next reports of the feed."""
-        now = time.time_ns()
-        for report in news:
-            self._last_report += 1
-            if body := self._reports.packed(report, self._last_report):
-                if self._last_report <= self._told:
+        bodies, packed = [], self._reports.packed
+        for position, report in enumerate(news, self._last_report + 1):
+            if body := packed(report, position):
+                if position <= self._told:
                     # PossResend: the client may have heard this from the gateway that had the session before.
                     body = f"97=Y\x01{body}"
                     self._execution.heard.add((report.exec_type, report.text_id or str(report.cl_ord_id)))
-                self.session.send_packed(reports.EXECUTION_REPORT, body, now, is_kept=True)
+                bodies.append(body)
+        self._last_report += len(news)
+        if bodies:
+            self.session.send_packed(reports.EXECUTION_REPORT, bodies, time.time_ns(), is_kept=True)
+            self._on_change()
         self._has_followed.set()
-        self._on_change()
 
     async def recall(self) -> None:
         """Learn from the last trades that the client has read at which prices its orders have traded."""

@@ -43,14 +43,17 @@ class ReportSource:
             if request.HasField("after"):
                 sequence = request.after
                 await self.followers.reach_back(accounts, feed, sequence)
-            yield AccountReports(self, feed, await self.followers.positions(feed, sequence))
+            positions = await self.followers.positions(feed, sequence)
+            yield AccountReports(self, feed, positions, takes_packed=request.packed)
 
 
 class AccountReports:
     """The reports of one account for one client, which has heard everything up to the sequence of ``positions``."""
 
-    def __init__(self, source: ReportSource, feed: Feed, positions: AccountPositions) -> None:
+    def __init__(self, source: ReportSource, feed: Feed, positions: AccountPositions, *, takes_packed: bool) -> None:
         self.feed = feed
+        #: Whether the client takes packed reports.
+        self.takes_packed = takes_packed
         self._source = source
         self._positions = positions
         #: Where the work for the last news counts.
@@ -73,7 +76,7 @@ class AccountReports:
         return response
 
     async def news(
-        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
+        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool
     ) -> AsyncIterator[pb.ReportsResponse]:
         """All that is new, in slices; without news, how the account stands, if that is known.
 
@@ -106,8 +109,6 @@ class AccountReports:
                     add(data, span)
                     if self.sequence - first >= most:
                         break
-            if is_packed:
-                self.share.count_packed((self.sequence - first) * REPORT.size)
             response.sequence = self.sequence
             yield response
 

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from contextlib import AsyncExitStack, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 
+from matchengine.exchange.layout import REPORT
 from matchengine.service.account_reports import AccountReports, ReportSource
 from matchengine.service.followers import QUIET_S, UPDATES_PER_SLICE, Followers
+from matchengine.service.work_share import WorkShare
 from matchengine.v1 import exchange_pb2 as pb
-
-if TYPE_CHECKING:
-    from matchengine.service.work_share import WorkShare
-
 
 #: The client's next requests wait until the node has carried out these.
 _REQUESTS: Final = 256
+#: Fewer reports of an account are typed in any case: it costs both ends more to describe their instruments.
+_LEAST_PACKED: Final = 8
 
 
 class ManyReportsStream:
@@ -46,8 +47,10 @@ class ManyReportsStream:
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
         self._response = pb.ManyReportsResponse()
-        #: Reports in the response, and accounts that begin there.
-        self._count = 0
+        #: How much of a message the response fills with its reports, and with the accounts that begin there.
+        self._filled = 0.0
+        #: Where the work for the response counts, with the bytes of its packed reports.
+        self._shares = Counter[WorkShare]()
 
     async def run(self) -> None:
         """Serve the client until it ends the stream."""
@@ -117,7 +120,6 @@ class ManyReportsStream:
                 await self._context.write(pb.ManyReportsResponse())
 
     async def _send_news(self) -> None:
-        shares: set[WorkShare] = set()
         changed, self._changed = self._changed, {}
         for number in changed:
             account = self._accounts.get(number)
@@ -125,24 +127,33 @@ class ManyReportsStream:
                 continue  # the client does not follow it any more
             if number in self._new and account.is_known:
                 account.stand(self._new_part(number))
-                self._count += 1
+                self._filled += 1 / UPDATES_PER_SLICE
             self._new.discard(number)
-            if self._count >= UPDATES_PER_SLICE:
-                await self._send(shares)
+            if self._filled >= 1:
+                await self._send()
             while account.feed.sequence > account.sequence:
-                async for part in account.news(partial(self._new_part, number)):
-                    shares.add(account.share)
-                    self._count += len(part.reports)
-                    if self._count >= UPDATES_PER_SLICE:
-                        await self._send(shares)
+                await self._add_news(number, account)
         if self._response.parts:
-            await self._send(shares)
+            await self._send()
+
+    async def _add_news(self, number: int, account: AccountReports) -> None:
+        is_packed = account.takes_packed and account.feed.sequence - account.sequence >= _LEAST_PACKED
+        async for part in account.news(partial(self._new_part, number), is_packed=is_packed):
+            packed_bytes = sum([len(each.records) for each in part.packed.parts]) if is_packed else 0
+            self._shares[account.share] += packed_bytes
+            self._filled += len(part.reports) / UPDATES_PER_SLICE
+            self._filled += packed_bytes / REPORT.size / self._followers.packed_per_slice
+            if self._filled >= 1:
+                await self._send()
 
     def _new_part(self, number: int) -> pb.ReportsResponse:
         return self._response.parts.add(number=number).response
 
-    async def _send(self, shares: set[WorkShare]) -> None:
-        response, self._response, self._count = self._response, pb.ManyReportsResponse(), 0
+    async def _send(self) -> None:
+        response, self._response, self._filled = self._response, pb.ManyReportsResponse(), 0.0
+        shares, self._shares = self._shares, Counter()
         await self._context.write(response)
-        for share in shares:
+        for share, packed_bytes in shares.items():
+            if packed_bytes:
+                share.count_packed(packed_bytes)
             await share.wait()

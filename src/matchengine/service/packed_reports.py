@@ -54,9 +54,10 @@ class ReportPacker:
         # The number of a text has the highest bit of its last byte set.
         if all(reports[start + 7 :: REPORT.size].isascii() for start in _CLIENT_IDS):
             return
-        words, text = memoryview(reports).cast("Q"), self._engine.client_ids.text
-        for number in {number for start in _CLIENT_IDS for number in words[start // 8 :: REPORT.size // 8]}:
-            self._packed.texts[number] = text(self._account, number)
+        words, texts = memoryview(reports).cast("Q"), self._packed.texts
+        account, text = self._account, self._engine.client_ids.text
+        for number in set().union(*[words[start // 8 :: REPORT.size // 8].tolist() for start in _CLIENT_IDS]):
+            texts[number] = text(account, number)
 
     def _add_positions(self, reports: bytes) -> None:
         before = self._positions.sequence - self._first
