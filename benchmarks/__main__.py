@@ -56,7 +56,7 @@ PARTS: dict[str, Callable[[argparse.Namespace], None]] = {
     "tls": lambda options: run(encryption.main(options.data)),
     "unary": lambda options: asyncio.run(unary.main(options.orders)),
     "connections": lambda options: run(connections.main(options.seconds, options.rounds, options.older)),
-    "fix": lambda options: run(fix_gateway.main(options.seconds)),
+    "fix": lambda options: run(fix_gateway.main(options.seconds, options.rounds, options.older)),
     "small": lambda options: asyncio.run(small_orders.main(options.seconds, options.rounds, options.older)),
     "layers": lambda options: run(layers.main(options.data, options.seconds)),
     "grpc": lambda _: grpc_floor.main(),
@@ -101,7 +101,7 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=20, help="kills of the failover and side_by_side parts")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of the parts that compare in turn")
     parser.add_argument("--web-seconds", type=float, default=285.0, help="length of the web part")
-    parser.add_argument("--older", type=Path, help="another checkout, for versions, small, connections and idle")
+    parser.add_argument("--older", type=Path, help="another checkout, for versions, small, connections, fix and idle")
     parser.add_argument("--passes", type=int, default=10, help="passes of the memory part")
     parser.add_argument("--seconds", type=float, default=10.0, help="length of each run that has no other bound")
     parser.add_argument("--picture", type=Path, help="SVG file for the latency part")

@@ -7,53 +7,61 @@ import sys
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, chdir
 from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import Any, Final
 
-from benchmarks.cluster import SYMBOL, percentile, running_cluster
+from benchmarks.cluster import SYMBOL, cpu_s, percentile, running_cluster
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import ChildProcess, free_addresses, process_stat
+from matchengine.cluster.processes import ChildProcess, free_addresses
 from matchengine.fix.codec import frame, pack
 from matchengine.fix.times import format_time
 
+ROOT: Final = Path(__file__).resolve().parents[1]
 _WARM_UP_S: Final = 2.0
 _START_S: Final = 60.0
 #: The reports that every order gets once.
 _NEW: Final = b"\x01150=0\x01"
-#: Sessions, and orders of each that have no report yet.
-_LOADS: Final = ((100, 32), (100, 1), (1, 1))
+#: Sessions, and orders of each that have no report yet.  The light loads run only in the first round.
+_FULL_LOAD: Final = (100, 32)
+_LIGHT_LOADS: Final = ((100, 1), (1, 1))
 
 
 class _Run:
     """One run, to which clients report every accepted order."""
 
-    def __init__(self, pid: int, seconds: float) -> None:
-        self._pid = pid
+    def __init__(self, gateway: int, nodes: list[int], seconds: float) -> None:
+        self._pids = ([gateway], nodes)
         self._seconds = seconds
         self._begin = time.perf_counter() + _WARM_UP_S
         self._end = self._begin + seconds
         self._took_ms: list[float] = []
-        #: CPU time of the gateway when the run began and when it had ended, in hundredths of a second.
-        self._cpu: list[int] = []
+        #: CPU time of the gateway and of all nodes, when the run began and when it had ended.
+        self._cpu: list[list[float]] = []
+
+    @property
+    def rate(self) -> float:
+        """Orders a second."""
+        return len(self._took_ms) / self._seconds
 
     def accepted(self, sent: float) -> bool:
         """Note a report; returns whether to go on."""
         now = time.perf_counter()
         if (not self._cpu and now >= self._begin) or (len(self._cpu) == 1 and now >= self._end):
-            self._cpu.append(process_stat(self._pid, 11) + process_stat(self._pid, 12))
+            self._cpu.append([*map(cpu_s, self._pids)])
         if self._begin <= now < self._end:
             self._took_ms.append((now - sent) * 1000)
         return now < self._end
 
     def __str__(self) -> str:
         took = self._took_ms
-        began, ended = self._cpu
-        cpu_us = (ended - began) * 10_000 / len(took)
+        gateway_us, nodes_us = ((ended - began) * 1e6 / len(took) for began, ended in zip(*self._cpu, strict=True))
         latency = f"p50 {percentile(took, 0.5):.1f} ms, p99 {percentile(took, 0.99):.1f} ms"
-        return f"{len(took) / self._seconds:,.0f} orders/s, {latency}; CPU of the gateway {cpu_us:.0f} us an order"
+        cpu = f"CPU per order: gateway {gateway_us:.0f} us, nodes {nodes_us:.0f} us"
+        return f"{self.rate:,.0f} orders/s, {latency}; {cpu}"
 
 
 class _Client(asyncio.Protocol):
@@ -102,7 +110,7 @@ class _Client(asyncio.Protocol):
 
 @asynccontextmanager
 async def _gateway(
-    cluster: LocalCluster, folder: Path, sessions: int, window: int
+    cluster: LocalCluster, checkout: Path, folder: Path, sessions: int, window: int
 ) -> AsyncIterator[tuple[ChildProcess, str]]:
     (address,) = free_addresses(1)
     name = f"{sessions}-{window}"
@@ -111,7 +119,9 @@ async def _gateway(
     for number in range(sessions):
         command += ["--session", f"{name}-{number}={1 + number}"]
     gateway = ChildProcess("gateway", command, folder / f"{name}.log")
-    gateway.start()
+    # As nodes do, it looks for the package in its working directory first.
+    with chdir(checkout / "src"):
+        gateway.start()
     try:
         yield gateway, address
     finally:
@@ -141,13 +151,26 @@ async def _trade(run: _Run, address: str, sessions: int, window: int) -> None:
     await asyncio.gather(*ended)
 
 
-async def main(seconds: float) -> None:
-    """Print the rate, the latency and the gateway's CPU time."""
-    async with running_cluster() as cluster:
-        with work_folder(None) as folder:
-            for sessions, window in _LOADS:
-                async with _gateway(cluster, folder, sessions, window) as (gateway, address):
-                    await _connect(address, asyncio.Protocol)
-                    run = _Run(gateway.pid, seconds)
-                    await _trade(run, address, sessions, window)
-                    print(f"{sessions} FIX sessions with {window} orders under way: {run}", flush=True)
+async def _measure(cluster: LocalCluster, checkout: Path, load: tuple[int, int], seconds: float) -> _Run:
+    with work_folder(None) as folder:
+        async with _gateway(cluster, checkout, folder, *load) as (gateway, address):
+            await _connect(address, asyncio.Protocol)
+            run = _Run(gateway.pid, [node.pid for node in cluster.nodes], seconds)
+            await _trade(run, address, *load)
+            return run
+
+
+async def main(seconds: float, rounds: int, older: Path | None) -> None:
+    """Print the rate, the latency and the CPU time of each run.  An ``older`` checkout takes turns with this one."""
+    versions = {"": ROOT} if older is None else {"older version, ": older, "this version, ": ROOT}
+    rates: dict[str, list[float]] = {label: [] for label in versions}
+    for number in range(rounds):
+        for label, checkout in versions.items():
+            async with running_cluster(checkout=checkout) as cluster:
+                for load in (_FULL_LOAD, *(() if number else _LIGHT_LOADS)):
+                    run = await _measure(cluster, checkout, load, seconds)
+                    print(f"{label}{load[0]} FIX sessions with {load[1]} orders under way: {run}", flush=True)
+                    if load == _FULL_LOAD:
+                        rates[label].append(run.rate)
+    for label, found in rates.items():
+        print(f"{label}median at full load: {median(found):,.0f} orders/s")
