@@ -75,11 +75,12 @@ class ReportBatch:
 
     def rows(self) -> Sequence[AnyReport]:
         """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
+        typed = self._response.reports
         if not self._response.HasField("packed"):
-            return self._response.reports
+            return typed
         packed = self._response.packed
         try:
-            return report_rows(packed.parts, map(_instrument, packed.instruments), _texts(packed))
+            return [*typed, *report_rows(packed.parts, map(_instrument, packed.instruments), _texts(packed))]
         except (struct.error, LookupError) as error:
             raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 

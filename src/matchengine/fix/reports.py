@@ -76,7 +76,7 @@ class OrderReports:
         There is none for the end of a mass cancellation, which is told by its answer.
         """
         # Written as one text, because the gateway makes more of these than of everything else together.  Each field of
-        # the report is read once, because that makes a new object each time.
+        # a typed report is read once, because that makes a new object each time.
         kind, order_id, leaves, traded = report.exec_type, report.order_id, report.leaves_qty, report.cum_qty
         if kind == MASS_CANCELED:
             return ""

@@ -76,7 +76,7 @@ class AccountReports:
         return response
 
     async def news(
-        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool
+        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
     ) -> AsyncIterator[pb.ReportsResponse]:
         """All that is new, in slices; without news, how the account stands, if that is known.
 

@@ -116,7 +116,7 @@ class FeedsService(FeedsServicer):
             while True:
                 await self._followers.news(account.feed, account.sequence)
                 previous = account.sequence
-                async for response in account.news(pb.ReportsResponse, is_packed=account.takes_packed):
+                async for response in account.news(pb.ReportsResponse, is_packed=request.packed):
                     if response.HasField("packed"):
                         account.share.count_packed(sum(len(part.records) for part in response.packed.parts))
                     await send(response)
