@@ -154,7 +154,7 @@ async def test_the_price_of_a_quantity(asking):
         assert [both.get(tag) for tag in (131, 132, 134, 133, 135)] == ["both", "0.7916666667", "1.2", "", "0.0"]
         await asker.exchange.new_order("ACME", SELL, "0.5", "2.00", cl_ord_id=3)
         asker.alice.send("R", (131, "purchase"), (146, 1), ACME, (54, 1), (38, "0.2"))
-        assert await asker.hear(1, 133, 135) == ["S 2 0.2"]
+        assert await asker.hear(1, 135, 133) == ["S 0.2 2"]
         one = (38, "1")
         for wrong in ([ACME], [(55, "NONE"), one], [ACME, (38, "0.01")], [ACME, (38, "-1")], [ACME, one, ACME, one]):
             asker.alice.send("R", (131, "wrong"), (146, [tag for tag, _ in wrong].count(55)), *wrong)
