@@ -197,7 +197,7 @@ wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with
 		MATCHENGINE_COMPILE=1 $(BIN)/python -m pip --python "$$(command -v "$$python")" wheel $(PIP_FLAGS) \
 			--no-deps --wheel-dir dist .; \
 	done
-	$(BIN)/python tests/house/try_packages.py dist/*
+	PATH="$(subst $() ,,$(addsuffix :,$(filter /%,$(dir $(PYTHONS)))))$$PATH" $(BIN)/python tests/house/try_packages.py dist/*
 
 install: ## Install the commands into PREFIX (default ~/.local)
 	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes a few minutes ..."
