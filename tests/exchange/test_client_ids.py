@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import random
 import sys
 
@@ -107,3 +108,15 @@ def test_single_texts_that_stay_behind_need_little_memory():
     assert [len(span) for span in texts.spans()] == [*9 * [1], 1024]
     sizes = [sys.getsizeof(span) for span in texts._spans.values()]
     assert sum(sizes[:-1]) < sizes[-1]
+
+
+def test_what_is_forgotten_never_changes(monkeypatch):
+    """Nodes of different versions have to keep the same texts, in the same order."""
+    monkeypatch.setattr(client_ids, "REMEMBERED", 20)
+    chance, digest, open_eighths = random.Random(0), hashlib.sha256(), [0]
+    ids = client_ids.ClientIds(lambda _account, number: number % 8 < open_eighths[0])
+    for batch in range(200):
+        open_eighths[0] = batch % 50 // 5
+        ids.add(b"".join(pack_text(1, f"t{chance.randrange(300)}") for _ in range(chance.randrange(9))))
+        digest.update(b"".join(ids.blocks()))
+    assert digest.hexdigest()[:16] == "96248f510ac6b568"

@@ -381,3 +381,16 @@ def test_messages_that_were_sent_together_are_sent_again_singly_and_forgotten_in
     assert line.say("2", 2, (7, 6), (16, 8), shown=[17, 43]) == ["8 6 \xe46 Y", "8 7 \xe47 Y", "8 8 \xe48 Y"]
     assert line.say("2", 3, (7, 7), (16, 5)) == []
     assert line.say("2", 4, (7, 3), (16, 5), shown=[17, 36]) == ["4 3 5", "8 5 \xe45"]
+
+
+def test_the_bytes_of_whole_rows_count_and_a_reset_frees_their_room(monkeypatch):
+    monkeypatch.setattr(session_module, "_MOST_KEPT_BYTES", 20)
+    line = Line()
+    for _ in range(3):
+        line.session.send_packed("8", ["17=a\x01"] * 2, line.now, is_kept=True)
+    assert line.session.forgotten == 3
+    monkeypatch.setattr(session_module, "MOST_KEPT", 4)
+    line.session.disconnected("gone")
+    Line(line.session, logs_on=False).say("A", 1, (98, 0), (108, 30), (141, "Y"))
+    line.session.send_packed("8", ["17=a\x01"] * 2, line.now, is_kept=True)
+    assert line.session.forgotten < 2

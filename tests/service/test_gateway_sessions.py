@@ -9,8 +9,9 @@ import pytest
 from matchengine.client.exchange import BUY
 from matchengine.edge.request_errors import ForbiddenError
 from matchengine.errors import RefusedError, SessionRefusedError
+from matchengine.exchange.layout import COMMAND
 from matchengine.security.caller import CALLER
-from matchengine.service.gateway_sessions import require_gateway
+from matchengine.service.gateway_sessions import ordered_changes, require_gateway
 from matchengine.v1 import exchange_pb2 as pb
 
 CLAIM, STORE = pb.SESSION_ACTION_CLAIM, pb.SESSION_ACTION_STORE
@@ -67,6 +68,12 @@ async def test_what_is_not_valid_is_refused(trading):
         overlapping = [order(name, session=session, session_commands=2) for name in ("a", "b")]
         with pytest.raises(SessionRefusedError, match="session: command 1 belongs to that of an earlier command"):
             await client.send(overlapping)
+
+
+def test_the_commands_of_a_session_are_counted_in_records():
+    commands = [order("a"), order("b", session=pb.GatewaySession(name="X/ALICE"), session_commands=2), order("c")]
+    ((first, count, _),) = ordered_changes(commands, [bytes(COMMAND.size * records) for records in (2, 1, 2)])
+    assert (first, count) == (2, 3)
 
 
 async def test_a_session_has_no_commands_beyond_its_batch(trading):

@@ -577,3 +577,10 @@ async def read_all(call):
     while (answer := await call.read()) is not grpc.aio.EOF:
         answers.append(answer)
     return answers
+
+
+async def test_too_many_commands_are_refused_before_any_is_read(trading, failing, monkeypatch):
+    async with trading() as trader:
+        monkeypatch.delattr(translation.Translator, "pack")
+        request = pb.SubmitRequest(session_id=trader.session, sequence=2, commands=[pb.Command()] * (MAX_COMMANDS + 1))
+        assert (await failing(trader.stub.Submit(request), INVALID))[0].startswith(f"commands: {TOO_LARGE} bytes")

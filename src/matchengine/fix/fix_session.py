@@ -259,7 +259,8 @@ class FixSession:
         if is_kept:
             for start in range(0, len(bodies), _MOST_IN_ROW):
                 some = bodies[start : start + _MOST_IN_ROW]
-                packed = msgspec.msgpack.encode(some)
+                # A copy, because the encoder's result keeps the spare room of its buffer.
+                packed = bytes(memoryview(msgspec.msgpack.encode(some)))
                 self._keep(_SentRow(first + start, len(some), kind, time, packed, sum(map(len, some))))
         self._write(kind, first, time, bodies)
 

@@ -20,10 +20,10 @@ from matchengine.edge.session_requests import SessionRequests
 from matchengine.edge.slices import require_fits, slices
 from matchengine.errors import NotLeaderError
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import ANSWER_HEADER, REPORT
+from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, REPORT
 from matchengine.exchange.types import Listing
 from matchengine.service.accounts import pack_limits
-from matchengine.service.batches import check_orders
+from matchengine.service.batches import check_orders, check_size
 from matchengine.service.brief_answers import brief
 from matchengine.service.checks import check_numbering
 from matchengine.service.errors import unary
@@ -101,6 +101,8 @@ class _Batches:
     async def _pack(self, request: pb.SubmitRequest) -> bytes:
         if not request.commands:
             raise InvalidArgumentError("packed: empty, like commands; a request has exactly one of the two")
+        # First, because the objects for millions of empty commands would take hundreds of megabytes.
+        check_size("commands", BATCH_HEADER.size + len(request.commands) * COMMAND.size)
         # A list, because each pass over a repeated field makes new objects for its messages.
         commands = request.commands[:]
         has_sessions = any(command.HasField("session") for command in commands)

@@ -69,7 +69,6 @@ class Translator:
 
         ``has_sessions`` says whether any of the commands changes the session of a gateway.
         """
-        check_size("commands", BATCH_HEADER.size + len(commands) * COMMAND.size)
         batch = _Batch(engine_of(self._node), level_of(self._node))
         records = [_RECORDS[command.WhichOneof("command")](command, batch) for command in commands]
         body, rest = b"".join(records), b"".join(batch.texts)
