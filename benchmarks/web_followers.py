@@ -60,7 +60,7 @@ class Case(StrEnum):
 
 
 _LIVING = (Case.ALONE, Case.READING, Case.LEFT)
-_HANGING = (Case.ALONE, Case.HUNG_CLIENTS, Case.HUNG_GATEWAY, Case.LONG_HUNG_GATEWAY)
+_HANGING = (Case.ALONE, Case.READING, Case.HUNG_CLIENTS, Case.HUNG_GATEWAY, Case.LONG_HUNG_GATEWAY)
 
 
 class Piece(NamedTuple):
@@ -105,6 +105,8 @@ async def _compare(bench: Bench, cases: Sequence[Case], batches: int, seconds: f
     """Begin rounds of pieces of so many ``batches`` for so long, at least three; compare all cases with the first."""
     print(f"  pieces of {batches * BATCH:,} messages", flush=True)
     end, chance = time.monotonic() + seconds, random.Random(0)
+    for got in bench.delivered.values():
+        got.clear()
     pieces: dict[Case, list[Piece]] = {case: [] for case in cases}
     for _ in itertools.takewhile(lambda done: done < 3 or time.monotonic() < end, itertools.count()):
         # Snapshots come every few pieces, and in a fixed order they would always meet the same cases.
@@ -112,6 +114,10 @@ async def _compare(bench: Bench, cases: Sequence[Case], batches: int, seconds: f
             pieces[case].append(await bench.measure(case, batches))
     for case in cases:
         _show(case, pieces[case], pieces[cases[0]], batches, bench.delivered[case])
+    if Case.HUNG_CLIENTS in cases:
+        print(
+            f"  {Case.HUNG_CLIENTS}, compared with reading: {_ratio(pieces[Case.HUNG_CLIENTS], pieces[Case.READING])}"
+        )
 
 
 class Market:
