@@ -28,6 +28,7 @@ def test_a_brief_run_has_the_first_of_some_cases_of_each_long_test():
 
 def test_ci_runs_the_long_tests():
     (command,) = [line for line in (ROOT / ".ci/run").read_text().splitlines() if line.startswith("make test")]
-    shown = subprocess.run([*command.split(), "--dry-run"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    dry_run = [*command.split(), "--dry-run", "--no-print-directory"]
+    shown = subprocess.run(dry_run, cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert shown.splitlines()[-1].split()[-1] == "tests"
     assert "--brief" not in shown

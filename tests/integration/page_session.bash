@@ -16,11 +16,13 @@ matchengine() {
         exec "$program" "$@" # The page itself has put it into the background.
     fi
     case "$*" in
-        *--print-config) run_command "$@" ;;
+        *--print-config | "orders "*--once*) run_command "$@" ;;
         # Without a leader this fails after 10 s, which a busy machine may need to start the nodes.
         "member add "*) until run_command "$@"; do sleep 1; done ;;
         "node "* | "web "* | "fix "*) in_a_terminal 'runs at|listens at|FIX sessions of' "$program" "$@" ;;
-        "watch "* | "orders "* | "trades "*) in_a_terminal . "$program" "$@" ;;
+        # It prints nothing while no order is open, and simulated traders may have filled all.
+        "orders "*) run_command "$@" --once ;;
+        "watch "* | "trades "*) in_a_terminal . "$program" "$@" ;;
         *) run_command "$@" ;;
     esac
 }

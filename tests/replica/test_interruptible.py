@@ -336,10 +336,17 @@ def test_a_snapshot_that_is_due_is_told_once_until_it_is_taken():
     assert due == [2, 6]
 
 
+class LargeStepper(Stepper):
+    """A class of its own, because ``isinstance`` remembers that a class has had the methods of a protocol."""
+
+    def bytes_to_copy(self) -> int:
+        return 50_000_000
+
+
 def test_entries_are_applied_while_the_memory_for_a_large_snapshot_is_made_ready(monkeypatch):
     warmed = []
     monkeypatch.setattr(applier, "warm_memory", warmed.append)
-    monkeypatch.setattr(Stepper, "bytes_to_copy", lambda _: 50_000_000, raising=False)
+    monkeypatch.setitem(globals(), "Stepper", LargeStepper)
     room = Room(entries=2)
     for first in (1, 5):
         for index in range(first, first + 4):
@@ -350,7 +357,7 @@ def test_entries_are_applied_while_the_memory_for_a_large_snapshot_is_made_ready
 
 
 def test_a_large_snapshot_is_taken_at_the_index_that_the_owner_has_chosen(monkeypatch):
-    monkeypatch.setattr(Stepper, "bytes_to_copy", lambda _: 50_000_000, raising=False)
+    monkeypatch.setitem(globals(), "Stepper", LargeStepper)
     room = Room(on_due=lambda: None)
     room.put(1, b"x")
     room.room.capture(Result())
