@@ -24,7 +24,7 @@ GATHERED_COMMANDS: Final = 2
 #: A large command may be compressed.
 COMPRESSED_COMMANDS: Final = 3
 #: The highest library level that this program can execute.
-NEWEST_LIBRARY_LEVEL: Final = 3
+NEWEST_LIBRARY_LEVEL: Final = 4
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MOST_DIGITS: Final = 5

@@ -26,7 +26,7 @@ COMMAND = [sys.executable, "-m", "matchengine.cli.main"]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
 PATIENCE_S = 120
 #: The last commit without feature levels, the last one with library level 1, and the last ones with machine levels 0 to
-#: 4.
+#: 6.
 OLD = "2d6f9aa912c35c814527625b097a97467e63c33f"
 LEVEL_1 = "5598f0a55c97c83ebed70f48c29801aada42b6cc"
 MACHINE_LEVEL_0 = "d258c258606804e37ccc997506f12a34987bc01f"
@@ -35,6 +35,7 @@ MACHINE_LEVEL_2 = "bebd198c91e10f2539f6ac502648059444bcb8c5"
 MACHINE_LEVEL_3 = "f451d7988c4e7e02fa6cb189b844df8235f6f886"
 MACHINE_LEVEL_4 = "1032d462def32e8355059e67c2bdf38fa22e9b91"
 MACHINE_LEVEL_5 = "fd111407b5c82956097565a5d10e42b3fe0aaeb1"
+MACHINE_LEVEL_6 = "7f92ef4c4c8b34ae5e505a8c9f915e539a7ae304"
 
 
 def run_process(*arguments):
@@ -176,6 +177,12 @@ def machine_level_4_program(tmp_path_factory):
 def machine_level_5_program(tmp_path_factory):
     """The sources of the last program with machine level 5."""
     return program_at(MACHINE_LEVEL_5, tmp_path_factory)
+
+
+@pytest.fixture(scope="session")
+def machine_level_6_program(tmp_path_factory):
+    """The sources of the release with level 3.6."""
+    return program_at(MACHINE_LEVEL_6, tmp_path_factory)
 
 
 def program_at(commit, tmp_path_factory):

@@ -58,6 +58,7 @@ def _reasons(answers):
         (3, Reason.NOT_IN_THIS_PHASE, set()),
         (4, Reason.BEYOND_BAND, set()),
         (5, Reason.AMOUNT_OUT_OF_LIMITS, set()),
+        (6, Reason.AMOUNT_OUT_OF_LIMITS, set()),
     ],
 )
 def test_every_order_has_the_answer_of_the_older_program(request, level, present, later):

@@ -39,7 +39,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, Listing, OrdStatus, Reason
 
 #: The highest feature level (docs/levels.md) that the engines know.
-NEWEST_LEVEL: Final = 6
+NEWEST_LEVEL: Final = 7
 
 #: The types of the records that are in batches of rules.
 _OPERATORS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])

@@ -68,7 +68,7 @@ NO_TERMS: Final[TermsRecord] = (0, 0, 0, 0, 0)
 AUCTION_ONLY: Final = 8
 OPENING_ONLY: Final = 9
 
-_FORMAT: Final = 7
+_FORMAT: Final = 8
 _MAGIC: Final = b"MEXCHNGE"
 _HEADER: Final = Struct("<8sHq")
 _COUNTERS: Final = Struct("<QQI")
