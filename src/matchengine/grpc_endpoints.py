@@ -113,6 +113,8 @@ def _channel(
     address: str, options: _Options, tls: TlsFolder | None, host: str, interceptors: list[InBackground] | None = None
 ) -> grpc.aio.Channel:
     """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
+    # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
+    options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
         return grpc.aio.insecure_channel(address, options=options, interceptors=interceptors)
     own = tls.current
