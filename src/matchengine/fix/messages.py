@@ -70,8 +70,10 @@ FIELDS: Final = {
     266: FLAG,
     267: WHOLE,
     269: one_of("0 1 2 4 7 8 B"),
+    384: WHOLE,
     432: DATE,
     453: WHOLE,
+    464: FLAG,
     530: one_of("1 7"),
     559: one_of("0 4"),
     569: one_of("0 1"),
@@ -95,7 +97,9 @@ SESSION: Final = {
     "3": Layout((45,), frozenset({58, 371, 372, 373})),
     "4": Layout((36,), frozenset({123})),
     "5": Layout(optional=frozenset({58})),
-    "A": Layout((98, 108), frozenset({141, 383, 789, 8013})),
+    "A": Layout(
+        (98, 108), frozenset({95, 96, 141, 383, 464, 553, 554, 789, 8013}), {384: Group(372, frozenset({385}))}
+    ),
 }
 
 #: Orders and what can be done with them.
