@@ -10,6 +10,7 @@ from matchengine.fix import link as link_module
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.fix_client import FixClient
 from matchengine.fix.link import FixLink
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -92,7 +93,9 @@ class Gateway:
     """Has ALICE as its only client."""
 
     def __init__(self, exchange, tasks):
-        self.client = FixClient("X", "ALICE", exchange, exchange, exchange, exchange, tasks, self.changed)
+        self.client = FixClient(
+            "X", "ALICE", SessionSettings(1), exchange, exchange, exchange, exchange, tasks, self.changed
+        )
         self.clients = {"ALICE": self.client}
 
     def admit(self, _link):

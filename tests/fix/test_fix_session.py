@@ -13,6 +13,7 @@ from matchengine.fix.acceptor import FixConnection
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import DICTIONARY
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
 from matchengine.fix.trader import FixTrader
 from matchengine.v1 import exchange_pb2 as pb
@@ -227,7 +228,17 @@ def test_a_message_that_comes_again_is_unanswered_also_behind_a_later_one():
     line = Line(FixSession("EXCHANGE", "CLIENT", DICTIONARY, **numbers), logs_on=False)
     log = Log()
     reader = SimpleNamespace(account=1)
-    trader = FixTrader(line.session, None, reader, None, log, pb.GatewaySession(epoch=1, **numbers), 0, lambda: None)
+    trader = FixTrader(
+        line.session,
+        None,
+        reader,
+        None,
+        log,
+        pb.GatewaySession(epoch=1, **numbers),
+        0,
+        lambda: None,
+        SessionSettings(1),
+    )
     line.say("A", 6, (98, 0), (108, 30))
     line.say("q", 7, *CANCEL_ALL)
     trader.receive(line.got)
@@ -265,7 +276,9 @@ def test_an_average_price_is_told_unless_the_first_trades_are_too_old(monkeypatc
 
     reader = SimpleNamespace(account=1, open_orders=open_orders, executions=executions)
     session = FixSession("EXCHANGE", "CLIENT", DICTIONARY)
-    trader = FixTrader(session, None, reader, None, Log(), pb.GatewaySession(epoch=1, reported=5), 5, lambda: None)
+    trader = FixTrader(
+        session, None, reader, None, Log(), pb.GatewaySession(epoch=1, reported=5), 5, lambda: None, SessionSettings(1)
+    )
     asyncio.run(trader.recall())
     order = pb.OrderResponse(order_id=1, found=True, leaves_qty="1", cum_qty="4")
     assert dict(trader._execution.status(order, None).body)[6] == average

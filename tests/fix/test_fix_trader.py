@@ -11,6 +11,7 @@ from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import DICTIONARY
 from matchengine.fix.session_log import SessionLostError
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
 from matchengine.fix.trader import FixTrader
 from matchengine.v1 import exchange_pb2 as pb
@@ -40,7 +41,9 @@ def log():
 def trader(log):
     """ALICE has logged on with number 5, and has been asked for number 4."""
     session = FixSession("X", "ALICE", DICTIONARY, next_in=5, next_out=70, answered=4)
-    trader = FixTrader(session, None, SimpleNamespace(account=1), None, log, log.stored, 3, lambda: None)
+    trader = FixTrader(
+        session, None, SimpleNamespace(account=1), None, log, log.stored, 3, lambda: None, SessionSettings(1)
+    )
     asyncio.run(trader.store(reserves=True))
     say(trader, "A", 5, (98, 0), (108, 30))
     return trader

@@ -14,6 +14,7 @@ from matchengine.exchange_machine import RecordedExchange
 from matchengine.fix import execution, fix_session, trader
 from matchengine.fix.gateway import FixGateway, GatewayConfig
 from matchengine.fix.link import FixLink
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
 from matchengine.sessions import SessionMachine
 from matchengine.v1 import exchange_pb2 as pb
@@ -31,16 +32,18 @@ def exchange_node(exchange_node):
 def gateway(trading, exchange_node):
     """``async with gateway(before) as (alice, reader)``: a client of account 1 that has not logged on yet.
 
-    ``before(client)``, if given, changes the exchange before there is a gateway.
+    ``before(client)``, if given, changes the exchange before there is a gateway.  Keywords are her settings.
     """
 
     @asynccontextmanager
-    async def start(before=None):
+    async def start(before=None, **settings):
         async with trading(level=4) as (client, reader):
             if before is not None:
                 await before(client)
             (address,) = free_addresses(1)
-            config = GatewayConfig(address, "MATCHENGINE", {"ALICE": 1}, exchange_node.served_at)
+            config = GatewayConfig(
+                address, "MATCHENGINE", {"ALICE": SessionSettings(1, **settings)}, exchange_node.served_at
+            )
             running = asyncio.create_task(FixGateway(config).run())
             alice = FixClient(address, "ALICE")
             try:

@@ -15,6 +15,7 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.config import check_address, is_loopback
 from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.fix.gateway import FixGateway, GatewayConfig
+from matchengine.fix.settings import SessionSettings
 
 #: New objects between two collections.  With Python's 700, the messages under way are visited again and again.
 _GC_THRESHOLD: Final = 50_000
@@ -84,10 +85,10 @@ async def _serve(config: GatewayConfig) -> None:
     await FixGateway(config).run()
 
 
-def _parse(text: str) -> tuple[str, int]:
+def _parse(text: str) -> tuple[str, SessionSettings]:
     comp_id, _, account = text.rpartition("=")
     if not (comp_id and comp_id.isascii() and comp_id.isprintable() and account.isascii() and account.isdigit()):
         raise ValueError(f"--session {text!r} is not a SenderCompID, = and the number of an account, such as ALICE=1")
     if int(account) >= 2**32:
         raise ValueError(f"--session {text!r}: the account is above {2**32 - 1}")
-    return comp_id, int(account)
+    return comp_id, SessionSettings(int(account))

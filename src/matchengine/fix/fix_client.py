@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from matchengine.client.feeds import SharedReports
     from matchengine.fix.client_connection import ClientConnection
     from matchengine.fix.codec import Message
+    from matchengine.fix.settings import SessionSettings
 
 logger = logging.getLogger(__name__)
 
@@ -41,6 +42,7 @@ class FixClient:
         self,
         own_id: str,
         comp_id: str,
+        settings: SessionSettings,
         exchange: ExchangeClient,
         reader: ExchangeReader,
         all_reports: SharedReports,
@@ -49,6 +51,7 @@ class FixClient:
         on_change: Callable[[FixClient], None],
     ) -> None:
         self.comp_id = comp_id
+        self.settings = settings
         self._own_id = own_id
         self._exchange = exchange
         self._reader = reader
@@ -110,7 +113,15 @@ class FixClient:
         numbers = {"next_in": claimed.next_in, "next_out": claimed.next_out, "answered": claimed.answered}
         session = FixSession(self._own_id, self.comp_id, DICTIONARY, **numbers)
         trader = FixTrader(
-            session, self._exchange, self._reader, self._all_reports, self._log, claimed, told, self._on_change
+            session,
+            self._exchange,
+            self._reader,
+            self._all_reports,
+            self._log,
+            claimed,
+            told,
+            self._on_change,
+            self.settings,
         )
         try:
             await trader.store(reserves=True)

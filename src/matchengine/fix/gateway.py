@@ -22,6 +22,7 @@ from matchengine.fix.codec import Message
 from matchengine.fix.fix_client import FixClient
 from matchengine.fix.link import FixLink
 from matchengine.fix.session_log import SessionLog
+from matchengine.fix.settings import SessionSettings
 from matchengine.security.contexts import server_contexts
 from matchengine.security.folder import TlsFolder
 from matchengine.security.handshakes import Handshakes
@@ -38,11 +39,11 @@ _MOST_STRANGERS: Final = 100
 
 
 class GatewayConfig(NamedTuple):
-    """Where the gateway listens, its CompID, and the accounts of clients by their CompIDs."""
+    """Where the gateway listens, its CompID, and the sessions of clients by their CompIDs."""
 
     address: str
     comp_id: str
-    accounts: Mapping[str, int]
+    sessions: Mapping[str, SessionSettings]
     #: Of the cluster's nodes.
     nodes: str
     #: A folder with the gateway's certificate, or "".
@@ -76,10 +77,18 @@ class FixGateway:
                 all_reports = (await stack.enter_async_context(self._reader(1, None))).shared_reports(
                     lambda: exchange.session.leader
                 )
-                for comp_id, account in self._config.accounts.items():
-                    reader = await stack.enter_async_context(self._reader(account, GATEWAY_UNREAD_BYTES))
+                for comp_id, settings in self._config.sessions.items():
+                    reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
                     self.clients[comp_id] = FixClient(
-                        self._config.comp_id, comp_id, exchange, reader, all_reports, log, self._tasks, self.changed
+                        self._config.comp_id,
+                        comp_id,
+                        settings,
+                        exchange,
+                        reader,
+                        all_reports,
+                        log,
+                        self._tasks,
+                        self.changed,
                     )
                 await self._serve(log, all_reports)
         except BaseExceptionGroup as group:

@@ -29,6 +29,7 @@ from matchengine.fix.messages import QUERIES
 from matchengine.fix.queries import Queries, trades_up_to
 from matchengine.fix.reports import OrderReports
 from matchengine.fix.session_log import SessionLog, SessionLostError
+from matchengine.fix.settings import SessionSettings
 from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -78,8 +79,10 @@ class FixTrader:
         claimed: pb.GatewaySession,
         told: int,
         on_change: Callable[[], None],
+        settings: SessionSettings,
     ) -> None:
         self.session = session
+        self.settings = settings
         self._exchange = exchange
         self._reader = reader
         self._all_reports = all_reports
