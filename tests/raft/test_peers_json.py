@@ -35,7 +35,7 @@ def test_the_older_form() -> None:
         ("[", "Expecting value"),
         ('[{"id": "a", "address": "h:1"},]', "line 1 column"),
         ('["h:1"] ["h:2"]', "Extra data"),
-        ("\xff", "codec can't decode"),
+        ("\xff", "line 1: the byte 0xff is not UTF-8 text"),
         ("[" * 100_000, "nested too deeply"),
         ("null", "Expected `array`, got `null`"),
         ('{"id": "a"}', "Expected `array`, got `object`"),

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import tomllib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -17,6 +16,7 @@ from cyclopts import App, ArgumentCollection
 from cyclopts.config import Dict, Env
 
 from matchengine.printable import json_line
+from matchengine.user_files import read_toml
 
 _FILE_OPTION: Final = "--config"
 _PAIR: Final = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})")
@@ -40,12 +40,7 @@ def settings_file(app: App, commands: tuple[str, ...], arguments: ArgumentCollec
     if not given:
         return
     path = Path(given[-1].value)
-    try:
-        settings = tomllib.loads(path.read_text())
-    except OSError as error:
-        raise ValueError(f"{path}: cannot be read: {error.strerror}") from error
-    except ValueError as error:
-        raise ValueError(f"{path}: not TOML: {error}") from error
+    settings = read_toml(path)
     if stray := {"config", "print_config"} & settings.keys():
         raise ValueError(f"{path}: {stray.pop()} is for the command line only")
     for command in reversed(commands):

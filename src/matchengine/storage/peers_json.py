@@ -13,6 +13,7 @@ import msgspec
 
 from matchengine.raft.membership_rules import check_configuration
 from matchengine.raft.types import Configuration, Server, Suffrage
+from matchengine.user_files import decode_text
 
 
 class _Peer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -28,7 +29,7 @@ def parse_peers(data: bytes) -> Configuration:
     make the server a voter.
     """
     try:
-        peers = msgspec.convert(json.loads(data, object_pairs_hook=_object), list[_Peer | str])
+        peers = msgspec.convert(json.loads(decode_text(data), object_pairs_hook=_object), list[_Peer | str])
     except RecursionError:
         raise ValueError("nested too deeply") from None
     forms = {type(peer) for peer in peers}

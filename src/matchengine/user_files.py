@@ -1,0 +1,145 @@
+"""Open the files that users write or download, in whichever encoding and compression they were saved.
+
+Rules of this file.  The content tells the form of a file, never its name.  Every failure is a ValueError; the functions
+that take a path begin its text with that path.
+"""
+
+from __future__ import annotations
+
+import bz2
+import codecs
+import contextlib
+import io
+import lzma
+import os
+import tomllib
+import zipfile
+import zlib
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import IO, Any, Final
+
+import lz4.frame
+
+#: Limit on a file in memory; a trading day of a busy stock has about 100 MiB.
+MAX_BYTES = 2 * 1024 * 1024 * 1024
+_PIECE_BYTES: Final = 1024 * 1024
+#: By the first bytes of a stream.  ``xz -9`` needs 65 MiB of memory, but a header may ask for 4 GiB.
+_DECOMPRESSORS: Final[dict[bytes, Callable[[], Any]]] = {
+    b"\x1f\x8b": partial(zlib.decompressobj, wbits=16 + zlib.MAX_WBITS),
+    b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, memlimit=256 * 1024 * 1024),
+    b"BZh": bz2.BZ2Decompressor,
+    b"\x04\x22\x4d\x18": lz4.frame.LZ4FrameDecompressor,
+}
+_ZIP: Final = b"PK\x03\x04"
+_ZSTD: Final = b"\x28\xb5\x2f\xfd"
+
+
+def read_toml(path: str | os.PathLike[str]) -> dict[str, Any]:
+    """The settings in a TOML file."""
+    text = read_text(path)
+    try:
+        return tomllib.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"{path}: not TOML: {error}") from error
+
+
+def read_text(path: str | os.PathLike[str]) -> str:
+    """The text of a file; see :func:`read_bytes` and :func:`decode_text`."""
+    data = read_bytes(path)
+    with _named(path):
+        return decode_text(data)
+
+
+def read_bytes(path: str | os.PathLike[str]) -> bytes:
+    """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home folder."""
+    with _named(path):
+        with open(os.path.expanduser(path), "rb") as file:
+            content = _unpacked(_bounded(file))
+        if len(content) > MAX_BYTES:
+            raise ValueError(f"has more than {MAX_BYTES} bytes, the limit for a file")
+        return content
+
+
+def decode_text(data: bytes) -> str:
+    """The text in UTF-8, UTF-16 or UTF-32, without a byte order mark.  An error names the line, but no file."""
+    encoding = _encoding(data)
+    try:
+        return data.decode(encoding).removeprefix("\ufeff")
+    except UnicodeDecodeError as error:
+        line = data[: error.start].decode(encoding).count("\n") + 1
+        raise ValueError(
+            f"line {line}: the byte {data[error.start]:#04x} is not {encoding} text; save the file as UTF-8"
+        ) from None
+
+
+def _encoding(data: bytes) -> str:
+    """The encoding in which the first character is a byte order mark or ASCII, as with JSON (RFC 4627, section 3)."""
+    for encoding in ("UTF-32LE", "UTF-32BE", "UTF-16LE", "UTF-16BE"):
+        mark = codecs.encode("\ufeff", encoding)
+        first = data[: len(mark)].decode(encoding, "replace")
+        if first and (first == "\ufeff" or first.isascii()):
+            return encoding
+    return "UTF-8"
+
+
+@contextlib.contextmanager
+def _named(path: str | os.PathLike[str]) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise ValueError(f"{path}: cannot be read: {error.strerror or error}") from error
+    # LZ4 raises RuntimeError for damaged data, and so does zip for a password.
+    except (EOFError, RuntimeError, lzma.LZMAError, zipfile.BadZipFile, zlib.error) as error:
+        raise ValueError(f"{path}: cannot be read: {error}") from error
+    except ValueError as error:
+        raise ValueError(f"{path}: {error}") from error
+
+
+def _bounded(file: IO[bytes]) -> bytes:
+    """The file, or slightly more than ``MAX_BYTES`` of it.  One large read would allocate its full size first."""
+    content = bytearray()
+    while len(content) <= MAX_BYTES and (piece := file.read(_PIECE_BYTES)):
+        content += piece
+    return bytes(content)
+
+
+def _unpacked(data: bytes) -> bytes:
+    if data.startswith(_ZIP):
+        return _from_zip(data)
+    if data.startswith(_ZSTD):
+        return _from_zstd(data)
+    for magic, new_decompressor in _DECOMPRESSORS.items():
+        if data.startswith(magic):
+            return _from_streams(data, new_decompressor)
+    return data
+
+
+def _from_streams(packed: bytes, new_decompressor: Callable[[], Any]) -> bytes:
+    """All streams of a file, or slightly more than ``MAX_BYTES`` of them."""
+    content = bytearray()
+    while packed and len(content) <= MAX_BYTES:
+        decompressor = new_decompressor()
+        content += decompressor.decompress(packed, MAX_BYTES + 1 - len(content))
+        if not decompressor.eof and len(content) <= MAX_BYTES:
+            raise EOFError("the compressed data is truncated")
+        packed = (decompressor.unused_data or b"").lstrip(b"\0")
+    return bytes(content)
+
+
+def _from_zip(packed: bytes) -> bytes:
+    with zipfile.ZipFile(io.BytesIO(packed)) as archive:
+        # The Finder of macOS adds a folder of its own.
+        names = [name for name in archive.namelist() if not name.endswith("/") and not name.startswith("__MACOSX/")]
+        if len(names) != 1:
+            raise ValueError(f"is a zip archive of {len(names)} files; unpack it, or save a workbook as CSV")
+        with archive.open(names[0]) as file:
+            return _bounded(file)
+
+
+def _from_zstd(packed: bytes) -> bytes:
+    try:
+        import pyarrow as pa  # noqa: PLC0415 - an optional package; Python 3.11 has no Zstandard
+    except ModuleNotFoundError:
+        raise ValueError("is compressed with Zstandard; unpack it, or install the extra data") from None
+    return _bounded(pa.input_stream(pa.py_buffer(packed), compression="zstd"))

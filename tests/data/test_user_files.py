@@ -1,0 +1,89 @@
+"""Files in the encodings and compressions in which people save them."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import io
+import lzma
+import sys
+import zipfile
+
+import lz4.frame
+import pyarrow as pa
+import pytest
+
+from matchengine import user_files
+from matchengine.user_files import read_bytes, read_text, read_toml
+
+TEXT = 'id = "Zürich"\n' * 20
+
+
+def zipped(data, names=("a.toml", "__MACOSX/._a.toml")):
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
+        for name in names:
+            archive.writestr(name, data)
+    return packed.getvalue()
+
+
+def zstd(data):
+    return pa.compress(data, "zstd", asbytes=True)
+
+
+STREAMS = [gzip.compress, bz2.compress, lzma.compress, lz4.frame.compress, zstd]
+
+
+@pytest.fixture
+def saved(tmp_path):
+    def save(data):
+        (tmp_path / "file").write_bytes(data)
+        return tmp_path / "file"
+
+    return save
+
+
+@pytest.mark.parametrize("mark", ["", "\ufeff"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
+def test_unicode_with_and_without_a_byte_order_mark(saved, encoding, mark):
+    assert read_text(saved((mark + TEXT).encode(encoding))) == TEXT
+
+
+def test_another_encoding_is_refused_with_its_line(saved):
+    with pytest.raises(ValueError, match="file: line 3: the byte 0xfc is not UTF-8 text; save the file as UTF-8"):
+        read_text(saved(f"\n\n{TEXT}".encode("cp1252")))
+
+
+@pytest.mark.parametrize("compress", [*STREAMS, zipped])
+def test_compression_is_known_by_the_content_and_bounded(saved, monkeypatch, compress):
+    packed = compress(TEXT.encode())
+    assert read_text(saved(packed)) == TEXT
+    with pytest.raises(ValueError, match="file: cannot be read"):
+        read_text(saved(packed[:-5]))
+    monkeypatch.setattr(user_files, "MAX_BYTES", 1000)
+    with pytest.raises(ValueError, match="file: has more than 1000 bytes"):
+        read_bytes(saved(compress(bytes(1001))))
+
+
+@pytest.mark.parametrize("compress", STREAMS)
+def test_all_streams_of_a_file_are_read(saved, compress):
+    assert read_bytes(saved(compress(b"one") + compress(b"two"))) == b"onetwo"
+
+
+def test_what_cannot_be_unpacked_is_named(saved, monkeypatch):
+    with pytest.raises(ValueError, match="file: is a zip archive of 2 files"):
+        read_bytes(saved(zipped(b"", ["a", "b"])))
+    path = saved(zstd(b"one"))
+    monkeypatch.setitem(sys.modules, "pyarrow", None)
+    with pytest.raises(ValueError, match="file: is compressed with Zstandard"):
+        read_bytes(path)
+
+
+def test_toml_in_the_home_folder(saved, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    saved(b"\xef\xbb\xbfid = 1\r\n")
+    assert read_toml("~/file") == {"id": 1}
+    with pytest.raises(ValueError, match=r"file: not TOML: .*line 2"):
+        read_toml(saved(b"\nid = ?"))
+    with pytest.raises(ValueError, match="~/other: cannot be read: No such file"):
+        read_toml("~/other")
