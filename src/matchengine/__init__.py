@@ -13,6 +13,7 @@ The names in ``__all__`` are the library, and those of these modules:
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from matchengine import compat
 from matchengine.engine import EngineStatus
 from matchengine.errors import (
     BusyError,
@@ -106,6 +107,8 @@ __all__ = [
     "UnknownOutcomeError",
     "query",
 ]
+
+compat.MovedModules.install()
 
 _LAZY = {
     "BUY": "matchengine.client.exchange",

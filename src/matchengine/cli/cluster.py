@@ -9,6 +9,7 @@ from typing import Annotated, Final, NoReturn
 from cyclopts import App, Parameter
 from rich.table import Table
 
+from matchengine import compat
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.member_troubles import troubles_of
@@ -71,7 +72,7 @@ def status(
 def _show(found: ClusterStatus, json: bool) -> None:
     if json:
         for node in found.nodes:
-            print(json_line(node), flush=True)
+            print(json_line(compat.with_old_status_keys(node)), flush=True)
         return
     console().print(_table(found))
     for line in (_quorum_line(found), _levels_line(found), *map(printable, troubles_of(found))):

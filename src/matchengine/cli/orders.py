@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal, TypeAlias
 
 from cyclopts import Parameter
 
+from matchengine import compat
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import (
@@ -58,6 +59,7 @@ _SELF_TRADES: Final = {
 SelfTradeName: TypeAlias = Literal["allowed", "cancel-newest", "cancel-oldest", "cancel-both", "decrement"]
 
 
+@compat.old_flags
 def submit(
     symbol: str,
     side: Literal["buy", "sell"],

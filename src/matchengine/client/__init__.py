@@ -4,8 +4,10 @@ Clients of gRPC services of your own find the leader with :func:`channel_target`
 one channel for all nodes, and :func:`may_retry`.
 """
 
+from matchengine import compat
 from matchengine.client.client import Client, MachineClient
 from matchengine.client.grpc_calls import may_retry
 from matchengine.client.targets import channel_target, leader_options
 
 __all__ = ["Client", "MachineClient", "channel_target", "leader_options", "may_retry"]
+__getattr__ = compat.moved_from(__name__)

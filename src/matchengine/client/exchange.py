@@ -11,6 +11,7 @@ from typing import Any, Final, Self, TypeAlias, TypedDict, Unpack
 
 import grpc
 
+from matchengine import compat
 from matchengine.client.channel_pool import Channels, TlsPath
 from matchengine.client.contracts import ATTEMPT_S
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
@@ -513,7 +514,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         order.price = _text("price", price)
         order.quantity = _text("quantity", quantity)
         if terms:
-            _set_terms(order, terms)
+            _set_terms(order, compat.order_terms(terms))
         return await self.send([command])
 
     async def market_order(

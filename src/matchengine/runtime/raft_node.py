@@ -332,7 +332,7 @@ class RaftNode:
         self._proposals.propose(data, settler(future), extensions)
         return future
 
-    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
+    def propose_envelope(self, envelope: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
         """Replicate an entry of :mod:`matchengine.sessions.envelopes`; for the library's own services.
 
         The result is the session table's answer, whose status the caller checks.  The future raises as that of
@@ -340,7 +340,7 @@ class RaftNode:
         """
         self._send_waiting()
         future: asyncio.Future[Outcome] = self._loop.create_future()
-        self._propose(envelope, settler(future))
+        self._propose(envelope, settler(future), extensions)
         return future
 
     def _send_waiting(self) -> None:
