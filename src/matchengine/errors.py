@@ -38,6 +38,10 @@ class BusyError(RefusedError):
     """Too much is waiting already; retry later."""
 
 
+class ForbiddenError(RefusedError):
+    """The caller may not do this; the text says which role or grant it lacks."""
+
+
 class NothingNewError(RefusedError):
     """Nothing was applied since the last snapshot, or ever."""
 

@@ -254,6 +254,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         tls: TlsPath = "",
         max_unread_bytes: int | None = None,
         background: bool = False,
+        trader: str = "",
     ) -> None:
         reader = exchange.ExchangeReader(
             addresses,
@@ -262,6 +263,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
             tls=tls,
             max_unread_bytes=max_unread_bytes,
             background=background,
+            trader=trader,
         )
         super().__init__(reader)
 

@@ -7,8 +7,7 @@ import asyncio
 import pytest
 
 from matchengine.client.exchange import BUY
-from matchengine.edge.request_errors import ForbiddenError
-from matchengine.errors import RefusedError, SessionRefusedError
+from matchengine.errors import ForbiddenError, RefusedError, SessionRefusedError
 from matchengine.exchange.layout import COMMAND
 from matchengine.security.caller import CALLER
 from matchengine.service.gateway_sessions import ordered_changes, require_gateway

@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 import matchengine.exchange.matching_engine
-from matchengine.edge.request_errors import ForbiddenError
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Side, TimeInForce
 from matchengine.levels import Levels

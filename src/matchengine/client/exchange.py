@@ -129,6 +129,9 @@ class ExchangeReader:
 
     ``background`` is for a program that polls.  Busy clients of a node then do not give way to its reads, which saves
     them throughput, and a read takes longer beside them (``docs/security.md``).
+
+    A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
+    the caller and to that trader.
     """
 
     def __init__(
@@ -140,8 +143,10 @@ class ExchangeReader:
         tls: TlsPath = "",
         max_unread_bytes: int | None = None,
         background: bool = False,
+        trader: str = "",
     ) -> None:
         self.account = account
+        self.trader = trader
         self._addresses = parse_addresses(addresses)
         self._channels = Channels(tls, max_unread_bytes, background=background)
         # A gateway follows many accounts, which should not all be served by one node.
@@ -170,7 +175,7 @@ class ExchangeReader:
 
         Without a status, it has not existed since ``known_since``: all nodes have forgotten what was before.
         """
-        request = pb.OrderRequest(order_id=order_id, account=self.account)
+        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
         _set_name(request, "", cl_ord_id)
 
         def forgotten(order: pb.OrderResponse) -> int:
@@ -185,13 +190,13 @@ class ExchangeReader:
 
     async def last_report(self) -> int:
         """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
-        request = pb.OpenOrdersRequest(account=self.account, after_order_id=2**64 - 1)
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
         page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
         return page.sequence
 
     async def order_pages(self) -> AsyncGenerator[pb.OpenOrdersResponse]:
         """As :meth:`open_orders`, in pages of at most 1,000; each page is read when it is needed."""
-        request = pb.OpenOrdersRequest(account=self.account)
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader)
         while True:
             page: pb.OpenOrdersResponse = await self._reads.read(
                 lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
@@ -207,7 +212,9 @@ class ExchangeReader:
         With ``all_reports`` it has all reports about the account's orders.  The next page begins with ``next``.  Nodes
         forget old reports: ``known_from`` is above 0 if some are missing because all nodes have forgotten them.
         """
-        request = pb.ExecutionsRequest(account=self.account, first=first, limit=limit, all=all_reports)
+        request = pb.ExecutionsRequest(
+            account=self.account, trader=self.trader, first=first, limit=limit, all=all_reports
+        )
 
         return await self._reads.read_remembered(
             lambda stub: stub.Executions(request, timeout=ATTEMPT_S), lambda page: page.known_from, FeedsStub
@@ -243,7 +250,7 @@ class ExchangeReader:
 
     async def account_status(self) -> pb.AccountResponse:
         """The account's limits and positions."""
-        request = pb.AccountRequest(account=self.account)
+        request = pb.AccountRequest(account=self.account, trader=self.trader)
         return await self._reads.read(lambda stub: stub.Account(request, timeout=ATTEMPT_S))
 
     async def grants(self, trader: str = "") -> pb.GrantsResponse:
@@ -271,7 +278,7 @@ class ExchangeReader:
 
     def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
         """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
-        return reports(self._nodes, self.account, after)
+        return reports(self._nodes, self.account, after, self.trader)
 
     def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
         """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.
@@ -283,7 +290,7 @@ class ExchangeReader:
 
     def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
         """The reports of the account's orders, as :meth:`trade_batches`."""
-        return report_batches(self._nodes, self.account, after)
+        return report_batches(self._nodes, self.account, after, self.trader)
 
     def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
         """Reports of many accounts through one stream, which costs far less than :meth:`report_batches` for each.
@@ -328,7 +335,7 @@ class ExchangeReader:
         Only instruments with the rule ``positions`` are told.
         """
         positions: dict[str, str] | None = None
-        async with aclosing(report_batches(self._nodes, self.account, None)) as batches:
+        async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:
             async for batch in batches:
                 changed = {report.symbol: report.position for report in batch.reports if report.position}
                 standing = {position.symbol: position.quantity for position in batch.positions}

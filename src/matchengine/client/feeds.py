@@ -12,9 +12,9 @@ import grpc
 
 from matchengine.client.channel_pool import Channels
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.client.grpc_calls import may_retry
+from matchengine.client.grpc_calls import may_retry, refusal
 from matchengine.client.leader_finder import pause
-from matchengine.errors import GapError, NoLeaderError, RefusedError
+from matchengine.errors import ForbiddenError, GapError, NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 
@@ -88,7 +88,7 @@ class FeedNodes:
                         break
             except (TimeoutError, grpc.aio.AioRpcError) as error:
                 if isinstance(error, grpc.aio.AioRpcError) and not may_retry(error):
-                    raise RefusedError(str(error.details())) from error
+                    raise refusal(error) from error
                 failures[address] += 1
                 # A node that hangs takes longer than the time limit, and others may still be well.
                 if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
@@ -156,11 +156,16 @@ async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> Asy
             yield batch
 
 
-async def report_batches(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[ReportBatch]:
-    """Each report of an account's orders once, in order; gaps as in :func:`trade_batches`."""
+async def report_batches(
+    nodes: FeedNodes, account: int, after: int | None, trader: str = ""
+) -> AsyncGenerator[ReportBatch]:
+    """Each report of an account's orders once, in order; gaps as in :func:`trade_batches`.
+
+    ForbiddenError unless the account is granted to the caller, and to the ``trader`` for whom it acts.
+    """
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
-        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True))
+        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True, trader=trader))
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
@@ -189,8 +194,7 @@ class SharedReports:
                 for part in response.parts:
                     followed = self._followed.get(part.number)
                     if followed is not None:
-                        followed.after = part.response.sequence
-                        followed.batches.put_nowait(ReportBatch(part.response))
+                        followed.take(part)
 
     def _open(self, stub: FeedsStub, _after: int | None) -> Any:
         # gRPC does not end the task that waits for the requests of a call that has failed.
@@ -200,21 +204,21 @@ class SharedReports:
             self._requests.put_nowait(followed.request(number))
         return stub.ManyReports(_taken_from(self._requests))
 
-    async def batches(self, account: int, after: int) -> AsyncGenerator[ReportBatch]:
+    async def batches(self, account: int, after: int, trader: str = "") -> AsyncGenerator[ReportBatch]:
         """See :func:`report_batches`."""
         self._last_number += 1
-        number, followed = self._last_number, _Followed(account, after)
+        number, followed = self._last_number, _Followed(account, after, trader)
         self._followed[number] = followed
         self._requests.put_nowait(followed.request(number))
         try:
-            while not (batch := await followed.batches.get()).gap:
+            while not (batch := await followed.next_batch()).gap:
                 after = batch.sequence
                 yield batch
         finally:
             del self._followed[number]
             self._requests.put_nowait(pb.ManyReportsRequest(number=number))
         # Other nodes may know what is missing.  A stream of its own asks them all.
-        async with aclosing(report_batches(self._nodes, account, after)) as batches:
+        async with aclosing(report_batches(self._nodes, account, after, trader)) as batches:
             async for own in batches:
                 yield own
 
@@ -222,15 +226,28 @@ class SharedReports:
 class _Followed:
     """An account whose reports up to the sequence ``after`` have been received."""
 
-    def __init__(self, account: int, after: int) -> None:
-        self.account = account
-        self.after = after
-        self.batches: asyncio.Queue[ReportBatch] = asyncio.Queue()
+    def __init__(self, account: int, after: int, trader: str) -> None:
+        self._begin = pb.ReportsRequest(account=account, after=after, packed=True, trader=trader)
+        self._received: asyncio.Queue[ReportBatch | ForbiddenError] = asyncio.Queue()
+
+    def take(self, part: pb.ManyReportsResponse.Part) -> None:
+        """Keep what the node has sent about the account."""
+        if part.refusal:
+            self._received.put_nowait(ForbiddenError(part.refusal))
+        else:
+            self._begin.after = part.response.sequence
+            self._received.put_nowait(ReportBatch(part.response))
+
+    async def next_batch(self) -> ReportBatch:
+        """The oldest batch that was received; ForbiddenError if the account is not granted."""
+        received = await self._received.get()
+        if isinstance(received, ForbiddenError):
+            raise received
+        return received
 
     def request(self, number: int) -> pb.ManyReportsRequest:
         """What has to be asked for now."""
-        begin = pb.ReportsRequest(account=self.account, after=self.after, packed=True)
-        return pb.ManyReportsRequest(number=number, begin=begin)
+        return pb.ManyReportsRequest(number=number, begin=self._begin)
 
 
 async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:
@@ -248,9 +265,9 @@ async def trades(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGener
                 yield trade.message()
 
 
-async def reports(nodes: FeedNodes, account: int, after: int | None) -> AsyncGenerator[pb.Report]:
+async def reports(nodes: FeedNodes, account: int, after: int | None, trader: str = "") -> AsyncGenerator[pb.Report]:
     """Each report of an account's orders once, in order; GapError if no node knows what came next."""
-    async with aclosing(report_batches(nodes, account, after)) as responses:
+    async with aclosing(report_batches(nodes, account, after, trader)) as responses:
         async for response in responses:
             _require_no_gap(response, f"reports of account {account}", after)
             after = response.sequence

@@ -13,6 +13,7 @@ import grpc
 from matchengine.client.channel_pool import Channels
 from matchengine.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
 from matchengine.client.server_role import is_leader
+from matchengine.errors import ForbiddenError, RefusedError
 from matchengine.failures import FailureReason, read_leader, read_reason
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
@@ -139,6 +140,12 @@ _TOO_LARGE: Final = "message larger than max"
 def may_retry(error: grpc.RpcError) -> bool:
     """Whether the cause is temporary, not the request."""
     return error.code() in _RETRY and not _is_too_large(error)
+
+
+def refusal(error: grpc.RpcError) -> RefusedError:
+    """The error for a call that no node would serve."""
+    kind = ForbiddenError if error.code() is grpc.StatusCode.PERMISSION_DENIED else RefusedError
+    return kind(str(error.details()))
 
 
 def _is_too_large(error: grpc.RpcError) -> bool:

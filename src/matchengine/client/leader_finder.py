@@ -11,10 +11,10 @@ import grpc
 
 from matchengine.client.channel_pool import Channels
 from matchengine.client.contracts import ATTEMPT_S
-from matchengine.client.grpc_calls import Calls, may_retry
+from matchengine.client.grpc_calls import Calls, may_retry, refusal
 from matchengine.client.leader_search import LeaderSearch, pause_s
 from matchengine.config import check_address
-from matchengine.errors import NoLeaderError, RefusedError
+from matchengine.errors import NoLeaderError
 from matchengine.failures import read_reason
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
@@ -115,7 +115,7 @@ async def read_any(
             return await call(channels.get(address))
         except grpc.aio.AioRpcError as error:
             if not may_retry(error):
-                raise RefusedError(str(error.details())) from error
+                raise refusal(error) from error
             # An error that a running node reports says more than that another node is down.
             told = error if told is None or _is_from_node(error) or not _is_from_node(told) else told
             if asyncio.get_running_loop().time() >= deadline:

@@ -13,10 +13,6 @@ class NotFoundError(MatchEngineError):
     """A request names something that does not exist; the text names the field and the value."""
 
 
-class ForbiddenError(MatchEngineError):
-    """The caller may not do this; the text says what it lacks."""
-
-
 class UnsupportedError(MatchEngineError):
     """This node does not offer what was asked for; the text says what is missing."""
 

@@ -14,7 +14,6 @@ import grpc
 import msgspec
 
 from matchengine.edge.request_errors import (
-    ForbiddenError,
     InvalidArgumentError,
     NotFoundError,
     TooLargeError,
@@ -22,6 +21,7 @@ from matchengine.edge.request_errors import (
 )
 from matchengine.errors import (
     BusyError,
+    ForbiddenError,
     MatchEngineError,
     NotLeaderError,
     RefusedError,

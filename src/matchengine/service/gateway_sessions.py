@@ -6,7 +6,8 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
-from matchengine.edge.request_errors import ForbiddenError, InvalidArgumentError
+from matchengine.edge.request_errors import InvalidArgumentError
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.gateway_sessions import (
     MAX_NAME_BYTES,
     GatewaySession,

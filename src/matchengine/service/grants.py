@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from matchengine.edge.request_errors import ForbiddenError, InvalidArgumentError
+from matchengine.edge.request_errors import InvalidArgumentError
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.grants import pack_grants
 from matchengine.security.caller import CALLER
 from matchengine.security.identity import AccessRole, Identity

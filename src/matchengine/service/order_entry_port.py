@@ -12,9 +12,8 @@ from typing import TYPE_CHECKING, Final, cast
 from matchengine.bind_errors import bind_failure
 from matchengine.edge.connection_watch import ConnectionWatch
 from matchengine.edge.order_connection import OrderConnection
-from matchengine.edge.request_errors import ForbiddenError
 from matchengine.edge.slices import SLICE_BYTES
-from matchengine.errors import BusyError
+from matchengine.errors import BusyError, ForbiddenError
 from matchengine.runtime.connection_limit import most_connections
 from matchengine.runtime.memory_watch import Holder
 from matchengine.security.contexts import identity_in, server_contexts

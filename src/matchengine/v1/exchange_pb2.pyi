@@ -275,7 +275,7 @@ class ReplaceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "symbol", "session", "session_commands")
+    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "symbol", "session", "session_commands", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     NEW_ORDER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
@@ -285,6 +285,7 @@ class Command(_message.Message):
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     SESSION_COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     account: int
     new_order: NewOrder
     cancel: CancelOrder
@@ -294,7 +295,8 @@ class Command(_message.Message):
     symbol: str
     session: GatewaySession
     session_commands: int
-    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ...) -> None: ...
+    trader: str
+    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class GatewaySession(_message.Message):
     __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported")
@@ -621,10 +623,12 @@ class GrantsResponse(_message.Message):
     def __init__(self, traders: _Optional[_Iterable[_Union[TraderGrants, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class AccountRequest(_message.Message):
-    __slots__ = ("account",)
+    __slots__ = ("account", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     account: int
-    def __init__(self, account: _Optional[int] = ...) -> None: ...
+    trader: str
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class Position(_message.Message):
     __slots__ = ("symbol", "quantity", "bought", "bought_amount", "sold", "sold_amount", "fees", "limits", "delisted", "cash", "bought_avg_px", "sold_avg_px")
@@ -806,16 +810,18 @@ class DepthResponse(_message.Message):
     def __init__(self, bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., sequence: _Optional[int] = ...) -> None: ...
 
 class OrderRequest(_message.Message):
-    __slots__ = ("order_id", "account", "cl_ord_id", "text_id")
+    __slots__ = ("order_id", "account", "cl_ord_id", "text_id", "trader")
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     order_id: int
     account: int
     cl_ord_id: int
     text_id: str
-    def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ...) -> None: ...
+    trader: str
+    def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
     __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id")
@@ -868,12 +874,14 @@ class OrderResponse(_message.Message):
     def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
-    __slots__ = ("account", "after_order_id")
+    __slots__ = ("account", "after_order_id", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     account: int
     after_order_id: int
-    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ...) -> None: ...
+    trader: str
+    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class OpenOrdersResponse(_message.Message):
     __slots__ = ("orders", "more", "sequence", "index")
@@ -1044,14 +1052,16 @@ class TradesResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., more: _Optional[bool] = ..., trades: _Optional[_Iterable[_Union[Trade, _Mapping]]] = ..., packed: _Optional[bytes] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ...) -> None: ...
 
 class ReportsRequest(_message.Message):
-    __slots__ = ("account", "after", "packed")
+    __slots__ = ("account", "after", "packed", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     account: int
     after: int
     packed: bool
-    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ...) -> None: ...
+    trader: str
+    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class PackedReports(_message.Message):
     __slots__ = ("parts", "instruments", "texts", "positions")
@@ -1113,27 +1123,31 @@ class ManyReportsRequest(_message.Message):
 class ManyReportsResponse(_message.Message):
     __slots__ = ("parts",)
     class Part(_message.Message):
-        __slots__ = ("number", "response")
+        __slots__ = ("number", "response", "refusal")
         NUMBER_FIELD_NUMBER: _ClassVar[int]
         RESPONSE_FIELD_NUMBER: _ClassVar[int]
+        REFUSAL_FIELD_NUMBER: _ClassVar[int]
         number: int
         response: ReportsResponse
-        def __init__(self, number: _Optional[int] = ..., response: _Optional[_Union[ReportsResponse, _Mapping]] = ...) -> None: ...
+        refusal: str
+        def __init__(self, number: _Optional[int] = ..., response: _Optional[_Union[ReportsResponse, _Mapping]] = ..., refusal: _Optional[str] = ...) -> None: ...
     PARTS_FIELD_NUMBER: _ClassVar[int]
     parts: _containers.RepeatedCompositeFieldContainer[ManyReportsResponse.Part]
     def __init__(self, parts: _Optional[_Iterable[_Union[ManyReportsResponse.Part, _Mapping]]] = ...) -> None: ...
 
 class ExecutionsRequest(_message.Message):
-    __slots__ = ("account", "first", "limit", "all")
+    __slots__ = ("account", "first", "limit", "all", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
     account: int
     first: int
     limit: int
     all: bool
-    def __init__(self, account: _Optional[int] = ..., first: _Optional[int] = ..., limit: _Optional[int] = ..., all: _Optional[bool] = ...) -> None: ...
+    trader: str
+    def __init__(self, account: _Optional[int] = ..., first: _Optional[int] = ..., limit: _Optional[int] = ..., all: _Optional[bool] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class ExecutionsResponse(_message.Message):
     __slots__ = ("reports", "next", "more", "known_from", "index")

@@ -26,11 +26,12 @@ _NO_SECRET: Final = "0" * 64
 
 
 class ApiKey(msgspec.Struct, frozen=True):
-    """A key of a client, with its secret and its account."""
+    """A key of a client, with its secret and its account.  One for a ``trader`` works while that is granted to it."""
 
     key: str
     secret: str
     account: int
+    trader: str = ""
 
     def __repr__(self) -> str:
         """Without the secret, so that no log can have it."""
