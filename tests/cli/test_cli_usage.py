@@ -103,6 +103,6 @@ def test_a_missing_package_is_named(monkeypatch, capsys, command):
         monkeypatch.delitem(sys.modules, name, raising=False)
     monkeypatch.setitem(sys.modules, "uvicorn", None)
     assert main(command.split()) == 3
-    assert capsys.readouterr().err == (
-        "matchengine: the package uvicorn is missing; install matchengine with the extra web\n"
-    )
+    said = capsys.readouterr().err
+    assert f"the package uvicorn is missing; this installs the extra web: {sys.executable} -m pip install '" in said
+    assert "'uvicorn>=" in said and "pyarrow" not in said

@@ -93,12 +93,12 @@ def test_a_wrong_interval_is_named(interval):
         data.candles(trade_table([]), interval)
 
 
-def test_without_pyarrow_the_error_names_the_extra():
+def test_without_pyarrow_the_error_names_the_command():
     program = "import sys; sys.modules['pyarrow'] = None\nimport matchengine.data"
     run = subprocess.run(
         [sys.executable, "-c", program], env={"PYTHONPATH": str(SOURCES)}, capture_output=True, text=True, check=False
     )
-    assert "install matchengine with the extra data" in run.stderr
+    assert "`pip install pyarrow`" in run.stderr
 
 
 def test_the_schema_does_not_depend_on_the_rows():

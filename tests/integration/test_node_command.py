@@ -116,7 +116,10 @@ def test_an_instrument_is_changed_and_delisted_on_the_command_line(start_node, m
     matchengine("instrument", "add", "ACME", *here)
     matchengine("submit", "ACME", "buy", "5", "10.10", "--id", 1, *here)
     refused = matchengine("instrument", "change", "ACME", "--tick", "0.005", *here)
-    assert (refused.code, refused.err) == (1, "matchengine: ACME was not changed: ORDERS_ARE_OPEN\n")
+    assert refused.code == 1
+    assert refused.err.startswith(
+        "matchengine: ACME was not changed: ORDERS_ARE_OPEN: `matchengine instrument set ACME"
+    )
     band = ("--static-band", "0.50", "--reference-price", "10.00", "--auction-time", 2)
     matchengine("instrument", "set", "ACME", "--phase", "halted", *band, "--cancel-orders", *here)
     changed = matchengine("instrument", "change", "ACME", "--tick", "0.005", *here)

@@ -134,8 +134,8 @@ def test_without_cryptography_the_error_names_it(monkeypatch, tmp_path, capsys):
     monkeypatch.setitem(sys.modules, "cryptography", None)
     monkeypatch.delitem(sys.modules, "matchengine.security.authority", raising=False)
     monkeypatch.delattr("matchengine.security.authority", raising=False)
-    assert main(["cert", "ca"]) == 1
-    assert "needs the package `cryptography`: `pip install cryptography`" in capsys.readouterr().err
+    assert main(["cert", "ca"]) == 3
+    assert f"the extra tls: {sys.executable} -m pip install 'cryptography>=" in capsys.readouterr().err
 
 
 def test_a_check_finds_out_why_a_connection_fails(cert, certificates, tmp_path):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain
+from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
@@ -58,8 +58,7 @@ def archive(
         from matchengine.data.archive import ArchiveSettings  # noqa: PLC0415 - its packages are optional
         from matchengine.data.archive import archive as run_archive  # noqa: PLC0415 - as above
     except ModuleNotFoundError as error:
-        complain(error)
-        return Exit.ENVIRONMENT
+        raise missing_package(error, "data") from error
     if not (symbols or account):
         complain("name an instrument, or an account with --account")
         return Exit.USAGE

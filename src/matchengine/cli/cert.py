@@ -9,7 +9,7 @@ import msgspec
 from cyclopts import App, Parameter
 from rich.table import Table
 
-from matchengine.cli.exits import Exit
+from matchengine.cli.exits import Exit, missing_package
 from matchengine.cli.options import Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.config import check_address
@@ -35,9 +35,7 @@ def _authority() -> ModuleType:
     try:
         from matchengine.security import authority  # noqa: PLC0415 - optional
     except ImportError as error:
-        raise RefusedError(
-            f"making certificates needs the package `cryptography`: `pip install cryptography` ({error})"
-        ) from None
+        raise missing_package(error, "tls") from error
     return authority
 
 

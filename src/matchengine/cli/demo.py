@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from matchengine.cli.exits import Exit, complain, name_missing
+from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
 from matchengine.cluster.local import ClusterEngine
@@ -56,7 +56,7 @@ def demo(
         try:
             from matchengine.demo.open_market import run_open_market  # noqa: PLC0415 - its packages are optional
         except ModuleNotFoundError as error:
-            return name_missing(error, "web")
+            raise missing_package(error, "web") from error
         print(_BEGIN, flush=True)
         run(run_open_market(web, seed, work_dir))
         return Exit.OK

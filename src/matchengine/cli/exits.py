@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import sys
 from collections.abc import Callable
 from enum import IntEnum
 from functools import wraps
+from importlib import metadata
 from typing import Final, ParamSpec, TextIO
 
 from matchengine.errors import MatchEngineError, RefusedError
@@ -84,10 +86,13 @@ def complain(text: object) -> None:
         print(f"matchengine: {printable_lines(str(text))}", file=sys.stderr, flush=True)
 
 
-def name_missing(error: ModuleNotFoundError, extra: str) -> int:
-    """Tell which optional package is missing, and the ``extra`` of this one that has it; returns the exit code."""
-    complain(f"the package {error.name} is missing; install matchengine with the extra {extra}")
-    return Exit.ENVIRONMENT
+def missing_package(error: ImportError, extra: str) -> MatchEngineError:
+    """The error for an optional package that is missing, with the command that installs its ``extra``."""
+    requirements = (each.partition(";") for each in metadata.requires("matchengine") or ())
+    packages = [package for package, _, marker in requirements if f'"{extra}"' in marker]
+    # With this interpreter, because `make install` and pipx hide theirs from PATH.
+    command = shlex.join([sys.executable, "-m", "pip", "install", *packages])
+    return MatchEngineError(f"the package {error.name} is missing; this installs the extra {extra}: {command}")
 
 
 def _discard(stream: TextIO) -> None:

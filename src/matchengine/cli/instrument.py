@@ -13,6 +13,7 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.client.rejections import explain_listing
 from matchengine.v1 import exchange_pb2 as pb
 
 app = App(name="instrument", help="Create, change, list and rule instruments.", result_action="return_value")
@@ -45,8 +46,9 @@ def add(
         The smallest quantity step; its number of decimals is that of all quantities.
 
     """
-    answer = _ask(addresses, tls, lambda client: client.add_instrument(symbol, tick, lot))
-    return _tell(answer, symbol, "created", json=json)
+    return _define(
+        addresses, tls, lambda client: client.add_instrument(symbol, tick, lot), symbol, "created", json=json
+    )
 
 
 @app.command
@@ -80,8 +82,9 @@ def change(
     if not tick and not lot:
         complain("give --tick, --lot or both")
         return Exit.USAGE
-    answer = _ask(addresses, tls, lambda client: client.change_instrument(symbol, tick, lot))
-    return _tell(answer, symbol, "changed", json=json)
+    return _define(
+        addresses, tls, lambda client: client.change_instrument(symbol, tick, lot), symbol, "changed", json=json
+    )
 
 
 @app.command
@@ -99,29 +102,39 @@ def delist(symbol: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls
         The instrument.
 
     """
-    answer = _ask(addresses, tls, lambda client: client.delist_instrument(symbol))
-    return _tell(answer, symbol, "delisted", json=json)
+    return _define(addresses, tls, lambda client: client.delist_instrument(symbol), symbol, "delisted", json=json)
 
 
-def _ask(
-    addresses: str, tls: str, call: Callable[[ExchangeClient], Awaitable[pb.AddInstrumentResponse]]
-) -> pb.AddInstrumentResponse:
-    async def ask() -> pb.AddInstrumentResponse:
+def _define(
+    addresses: str,
+    tls: str,
+    call: Callable[[ExchangeClient], Awaitable[pb.AddInstrumentResponse]],
+    symbol: str,
+    done: str,
+    *,
+    json: bool,
+) -> int:
+    """Make the call, and print what the exchange has answered; returns the exit code."""
+
+    async def ask() -> tuple[pb.AddInstrumentResponse, pb.InstrumentsResponse]:
         async with ExchangeClient(addresses, tls=tls, name="instrument") as client:
-            return await call(client)
+            async with ExchangeReader(addresses, tls=tls) as reader:
+                listed = await reader.instruments()
+            return await call(client), listed
 
-    return run(ask())
-
-
-def _tell(answer: pb.AddInstrumentResponse, symbol: str, done: str, *, json: bool) -> int:
-    """Print what the exchange has answered; returns the exit code."""
+    answer, before = run(ask())
     if json:
         print(to_json(answer))
     elif answer.instrument:
         print(f"{symbol} was delisted" if done == "delisted" else f"{symbol} is instrument {answer.instrument}")
     if not answer.instrument:
-        complain(f"{symbol} was not {done}: {answer.reason}")
-    return Exit.OK if answer.instrument else Exit.FAILED
+        words = explain_listing(symbol, answer.reason)
+        complain(f"{symbol} was not {done}: {answer.reason}" + (f": {words}" if words else ""))
+        return Exit.FAILED
+    for each in before.instruments:
+        if done == "created" and not each.delisted and each.symbol.casefold() == symbol.casefold():
+            complain(f"{each.symbol} is listed as well, and is another instrument: letter case counts in symbols")
+    return Exit.OK
 
 
 @app.command(name="list")

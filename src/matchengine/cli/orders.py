@@ -21,6 +21,7 @@ from matchengine.cli.options import (
     Tls,
     whole,
 )
+from matchengine.cli.order_client import OrderClient
 from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
 from matchengine.client.exchange import (
     BUY,
@@ -33,6 +34,7 @@ from matchengine.client.exchange import (
     ExchangeReader,
     OrderTerms,
 )
+from matchengine.client.rejections import RejectionFacts, explain_rejection
 from matchengine.errors import RefusedError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.types import MAX_INT64
@@ -153,19 +155,18 @@ def submit(
         if not 0 < terms["expire_time"] <= MAX_INT64:
             raise ValueError(f"--until {until} is not between the years 1970 and 2262")
 
-    async def send() -> list[pb.Report]:
+    async def send(client: ExchangeClient) -> list[pb.Report]:
         name, way = time.time_ns() if id is None else id, BUY if side == "buy" else SELL
-        async with ExchangeClient(addresses, tls=tls, account=account, name="submit") as client:
-            if price is None and peg is None:
-                # The default is for orders that can rest.
-                how = None if tif == "gtc" else _TIMES_IN_FORCE[tif]
-                return await client.market_order(symbol, way, quantity, cl_ord_id=name, time_in_force=how, **terms)
-            return await client.new_order(
-                symbol, way, quantity, price or "", cl_ord_id=name, time_in_force=_TIMES_IN_FORCE[tif], **terms
-            )
+        if price is None and peg is None:
+            # The default is for orders that can rest.
+            how = None if tif == "gtc" else _TIMES_IN_FORCE[tif]
+            return await client.market_order(symbol, way, quantity, cl_ord_id=name, time_in_force=how, **terms)
+        return await client.new_order(
+            symbol, way, quantity, price or "", cl_ord_id=name, time_in_force=_TIMES_IN_FORCE[tif], **terms
+        )
 
     sent = f"{side} {quantity} {symbol}" + (f" @ {price}" if price else "")
-    return Exit.OK if show_reports(run(send()), as_json=json, sent=printable(sent)) else Exit.FAILED
+    return OrderClient(addresses, tls, account, "submit").show(send, as_json=json, sent=printable(sent))
 
 
 def cancel(
@@ -206,6 +207,8 @@ def cancel(
         found = run(_find(addresses, tls, account, cl_ord_id=id))
         if not found.found:
             complain(_not_open(found, account, id))
+    elif words := explain_rejection(pb.Command(account=account), reports[0].reason, RejectionFacts()):
+        complain(f"{reports[0].reason}: {words}")
     return Exit.FAILED
 
 
@@ -240,14 +243,13 @@ def cancel_all(
         complain("--after is for all orders of an account; leave out the symbol and the side")
         return Exit.USAGE
 
-    async def send() -> list[pb.Report]:
-        async with ExchangeClient(addresses, tls=tls, account=account, name="cancel-all") as client:
-            if after is not None:
-                await client.cancel_all_after(after)
-                return []
-            return await client.cancel_all(symbol, {"buy": BUY, "sell": SELL}.get(side, pb.SIDE_UNSPECIFIED))
+    async def send(client: ExchangeClient) -> list[pb.Report]:
+        if after is not None:
+            await client.cancel_all_after(after)
+            return []
+        return await client.cancel_all(symbol, {"buy": BUY, "sell": SELL}.get(side, pb.SIDE_UNSPECIFIED))
 
-    return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
+    return OrderClient(addresses, tls, account, "cancel-all").show(send, as_json=json)
 
 
 def reduce(
@@ -275,12 +277,10 @@ def reduce(
 
     """
 
-    async def send() -> list[pb.Report]:
-        symbol = await _symbol_of(addresses, tls, account, id)
-        async with ExchangeClient(addresses, tls=tls, account=account, name="reduce") as client:
-            return await client.reduce(symbol, id, quantity)
+    async def send(client: ExchangeClient) -> list[pb.Report]:
+        return await client.reduce(await _symbol_of(addresses, tls, account, id), id, quantity)
 
-    return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
+    return OrderClient(addresses, tls, account, "reduce").show(send, as_json=json)
 
 
 def replace(
@@ -322,15 +322,13 @@ def replace(
     if not (quantity or price):
         raise ValueError("replace: give a new quantity, a new price, or both")
 
-    async def send() -> list[pb.Report]:
-        symbol = await _symbol_of(addresses, tls, account, id)
-        async with ExchangeClient(addresses, tls=tls, account=account, name="replace") as client:
-            choice = _SELF_TRADES[self_trade]
-            return await client.replace(
-                symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice
-            )
+    async def send(client: ExchangeClient) -> list[pb.Report]:
+        symbol, choice = await _symbol_of(addresses, tls, account, id), _SELF_TRADES[self_trade]
+        return await client.replace(
+            symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice
+        )
 
-    return Exit.OK if show_reports(run(send()), as_json=json) else Exit.FAILED
+    return OrderClient(addresses, tls, account, "replace").show(send, as_json=json)
 
 
 def order(

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain, name_missing
+from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Tls, WebKeys, whole
@@ -63,7 +63,7 @@ def web(
         from matchengine.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
         from matchengine.web.server import certificate_in, listen, serve  # noqa: PLC0415 - as above
     except ModuleNotFoundError as error:
-        return name_missing(error, "web")
+        raise missing_package(error, "web") from error
     check_address("listen", address)
     nodes = parse_addresses(addresses)
     if not (https or insecure or is_loopback(address)):

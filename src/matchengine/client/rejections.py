@@ -136,10 +136,8 @@ def explain_rejection(command: pb.Command, reason: str, facts: RejectionFacts) -
     return rejected.wrong_number(reason) or _RULES.get(reason, "").format_map(rejected.words())
 
 
-def explain_listing(symbol: str, reason: str, instruments: Sequence[pb.Instrument]) -> str:
+def explain_listing(symbol: str, reason: str) -> str:
     """Why the exchange has not added, changed or delisted an instrument; empty as for :func:`explain_rejection`."""
-    if reason == "UNKNOWN_INSTRUMENT":
-        return _unknown_symbol(symbol, instruments)
     return _OF_LISTINGS.get(reason, "").format(symbol=symbol)
 
 

@@ -8,7 +8,7 @@ try:
     import pyarrow as pa  # noqa: F401 - an optional package, which all of this needs
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
-        "the package pyarrow is missing; install matchengine with the extra data", name=error.name
+        "the package pyarrow is missing; `pip install pyarrow` installs it", name=error.name
     ) from error
 
 from matchengine.data.candles import candles

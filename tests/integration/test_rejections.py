@@ -1,0 +1,86 @@
+"""A rejection says the field, its value and the rule, for what a real exchange rejects."""
+
+import pytest
+
+from matchengine.client.rejections import RejectionFacts, explain_listing, explain_rejection
+from matchengine.exchange.types import Reason
+from matchengine.v1 import exchange_pb2 as pb
+
+pytestmark = pytest.mark.integration
+
+#: The instrument has the tick 0.05 and the lot 0.1.
+MISTAKES = [
+    ("submit acme buy 1 1", "UNKNOWN_INSTRUMENT: symbol acme is not listed; did you mean ACME?"),
+    ("submit X buy 1 1", "UNKNOWN_INSTRUMENT: symbol X is not listed; there is ACME"),
+    ("submit ACME buy 1 1.005", "PRICE_TOO_PRECISE: price 1.005 is not a multiple of the tick 0.05"),
+    ("submit ACME buy 1 1.01", "PRICE_OFF_TICK: price 1.01 is not a multiple of the tick 0.05"),
+    ("submit ACME buy 1 1 --stop 1.01", "PRICE_OFF_TICK: stop price 1.01 is not a multiple of the tick 0.05"),
+    ("submit ACME buy 1 .5", "PRICE_MALFORMED: price '.5' is not a decimal number such as 1000 or 0.5"),
+    ("submit ACME buy 1,000 1", "QUANTITY_MALFORMED: quantity '1,000' is not a decimal number such as 1000 or 0.5"),
+    ("submit ACME buy 0 1", "QUANTITY_ZERO: quantity 0 is not above 0"),
+    (
+        "submit ACME buy 2 1 --display 0.25",
+        "QUANTITY_TOO_PRECISE: display quantity 0.25 is not a multiple of the lot 0.1",
+    ),
+    ("submit ACME buy 1 3", "PRICE_OUT_OF_LIMITS: price 3 is outside the limits of ACME (low 0.50, high 2.00)"),
+    (
+        "submit ACME buy 8 1",
+        "QUANTITY_OUT_OF_LIMITS: quantity 8 is outside the limits of ACME or account 1 (max 9.0, account max 7.0)",
+    ),
+    ("submit ACME buy 1 1 --id 7", "DUPLICATE_CL_ORD_ID: id 7 is that of an open order of account 1"),
+    ("replace 7 --price 1.51", "PRICE_OFF_TICK: price 1.51 is not a multiple of the tick 0.05"),
+    ("reduce 7 0.01", "QUANTITY_TOO_PRECISE: quantity 0.01 is not a multiple of the lot 0.1"),
+    ("cancel-all acme", "UNKNOWN_INSTRUMENT: symbol acme is not listed; did you mean ACME?"),
+    ("instrument add ACME", "ACME is listed already; `matchengine instrument change` gives it other sizes"),
+]
+
+
+@pytest.fixture
+def exchange(start_node, matchengine):
+    """Starts a node that lists ACME; returns a function that runs a command there."""
+
+    def start(*options):
+        node = start_node("nodeA", "--bootstrap", *options).leads()
+
+        def run(command):
+            return matchengine(*command.split(), "--addresses", node.address)
+
+        assert run("instrument add ACME --tick 0.05 --lot 0.1").code == 0
+        return run
+
+    return start
+
+
+def test_a_rejected_command_says_what_is_wrong(exchange):
+    run = exchange()
+    assert run("instrument set ACME --low-price 0.50 --high-price 2.00 --max-quantity 9").code == 0
+    assert run("account set 1 ACME --max-order-quantity 7").code == 0
+    assert run("submit ACME sell 1 1.50 --id 7").code == 0
+    for command, words in MISTAKES:
+        done = run(command)
+        assert (done.code, done.err[-len(words) - 1 :]) == (1, f"{words}\n")
+    assert run("submit ACME buy 1 1.01 --json").last["reason"] == "PRICE_OFF_TICK"
+    other = run("instrument add acme")
+    assert other.code == 0 and "ACME is listed as well" in other.err
+
+
+def test_what_the_level_lacks_names_the_upgrade(exchange):
+    run = exchange("--feature-level", "0.0")
+    upgrade = ", and the cluster is at 0; `matchengine cluster upgrade` raises it"
+    assert f"time in force fok needs machine level 1{upgrade}" in run("submit ACME buy 1 1 --tif fok").err
+    assert f"the text id abc needs machine level 2{upgrade}" in run("submit ACME buy 1 1 --id abc").err
+
+
+def test_every_reason_for_a_rejection_has_words_even_without_facts():
+    of_cancellations = {*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND, Reason.NONE}
+    # The commands cannot make these, or a node refuses the request with words of its own before.
+    of_programs = {"UNKNOWN_COMMAND", "MALFORMED_BATCH", "INVALID_INSTRUMENT", "INVALID_RULE", "INVALID_LIMIT"}
+    command = pb.Command(new_order=pb.NewOrder(symbol="ACME", price="{x}", quantity="1"))
+    without_words = {
+        reason.name
+        for reason in Reason
+        if reason not in of_cancellations
+        and not explain_rejection(command, reason.name, RejectionFacts())
+        and not explain_listing("ACME", reason.name)
+    }
+    assert without_words == {*of_programs, "TOO_MANY_GRANTS"}
