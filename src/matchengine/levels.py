@@ -23,6 +23,8 @@ SESSION_RULES: Final = 1
 GATHERED_COMMANDS: Final = 2
 #: A large command may be compressed.
 COMPRESSED_COMMANDS: Final = 3
+#: A command may have an idempotency key.
+KEYED_COMMANDS: Final = 4
 #: The highest library level that this program can execute.
 NEWEST_LIBRARY_LEVEL: Final = 4
 #: A snapshot has two bytes for a level.

@@ -196,6 +196,18 @@ async def rules_are_set(channel, rules):
         await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
 
 
+async def keys_are_remembered(_cluster, channel):
+    """Before, each of the two batches is executed."""
+    sessions = SessionsStub(channel)
+    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
+    key = pb.IdempotencyKey(name=session.to_bytes(16), made_time=2**62)
+    commands = [pb.Command(account=8, cancel=pb.CancelOrder(orig_cl_ord_id=1))]
+    requests = [pb.SubmitRequest(session_id=session, sequence=n, commands=commands, key=key) for n in (1, 2)]
+    first, second = [await OrderEntryStub(channel).Submit(request) for request in requests]
+    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    return first.index == second.index
+
+
 async def gateways_have_sessions(_cluster, channel):
     """Before, the request is refused with the level that it needs."""
     sessions = SessionsStub(channel)
@@ -216,6 +228,7 @@ FEATURES = [
     Feature("sessions are closed by name", Levels(1, 0), sessions_are_closed_by_name),
     Feature("commands share entries", Levels(2, 0), commands_share_entries),
     Feature("large commands are compressed", Levels(3, 0), large_commands_are_compressed),
+    Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature("phases begin", Levels(0, 2), phases_begin),

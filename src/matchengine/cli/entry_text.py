@@ -22,8 +22,16 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import CommandType, Side
 from matchengine.raft.configuration import decode_configuration
 from matchengine.raft.types import Entry, EntryType, Suffrage
-from matchengine.sessions.envelopes import ENVELOPE, LAST_ENTRY, LEVELS_VERSION, EnvelopeKind, decode_compressed
+from matchengine.sessions.envelopes import (
+    ENVELOPE,
+    LAST_ENTRY,
+    LEVELS_VERSION,
+    EnvelopeKind,
+    SessionCommand,
+    decode_compressed,
+)
 from matchengine.sessions.gathered import decode_commands
+from matchengine.sessions.keyed import split_key
 
 _SHOWN_BYTES: Final = 60
 _SIDES: Final = {side.value: side.name.lower() for side in Side}
@@ -52,16 +60,18 @@ def entry_text(entry: Entry) -> str:
 
 
 def _envelope_text(data: bytes) -> str:
-    _, kind, _, _, sequence, more = ENVELOPE.unpack_from(data)
+    _, kind, _, session_id, sequence, more = ENVELOPE.unpack_from(data)
     payload = data[ENVELOPE.size :]
     match kind:
         case EnvelopeKind.COMMAND:
-            return f"command {sequence} of a session: {_command_text(payload)}"
+            return (
+                f"command {sequence} of a session: {_keyed_text(SessionCommand(session_id, sequence, more, payload))}"
+            )
         case EnvelopeKind.COMPRESSED_COMMAND if command := decode_compressed(data):
-            return f"command {sequence} of a session, compressed: {_command_text(command.payload)}"
+            return f"command {sequence} of a session, compressed: {_keyed_text(command)}"
         case EnvelopeKind.COMMANDS:
             commands = decode_commands(data) or []
-            return f"{len(commands)} commands of sessions: {'; '.join(_command_text(c.payload) for c in commands)}"
+            return f"{len(commands)} commands of sessions: {'; '.join(map(_keyed_text, commands))}"
         case EnvelopeKind.OPEN:
             return f"session opened for {payload.decode(errors='replace')!r}"
         case EnvelopeKind.KEEP_ALIVE:
@@ -78,6 +88,11 @@ def _envelope_text(data: bytes) -> str:
         case EnvelopeKind.RAISE_LEVELS:
             return f"feature level {sequence}.{more}"
     return _raw(data)
+
+
+def _keyed_text(command: SessionCommand) -> str:
+    bare, key = split_key(command)
+    return _command_text(bare.payload) + (", with an idempotency key" if key else "")
 
 
 def _command_text(command: bytes) -> str:

@@ -29,6 +29,9 @@ T = TypeVar("T")
 PATIENCE_S: Final = 5.0
 
 
+_ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN)
+
+
 class MovedError(Exception):
     """The stream must be replaced by a new one; another node may lead."""
 
@@ -144,8 +147,8 @@ class CommandQueue(Generic[C, T]):
 
 
 def check_status(sequence: int, status: int) -> None:
-    """Raise the error for a status other than OK."""
-    if status == SessionStatus.OK:
+    """Raise the error for a status after which the session cannot go on with the next command."""
+    if status in _ANSWERED:
         return
     raise _refusal(sequence, status)
 

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import aclosing, asynccontextmanager
+from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, Final, Self, TypeAlias, TypedDict, Unpack
 
@@ -30,8 +31,17 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 
 logger = logging.getLogger(__name__)
 
+
+@dataclass(frozen=True, slots=True)
+class KeyedBatch:
+    """Commands with an idempotency key; see ``SubmitRequest`` in the protocol.  The answer may be ``FORGOTTEN``."""
+
+    commands: Sequence[pb.Command]
+    key: pb.IdempotencyKey
+
+
 #: A packed batch (see docs/layout.md), or commands with decimal strings.
-Batch: TypeAlias = bytes | Sequence[pb.Command]
+Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch
 
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
@@ -68,6 +78,9 @@ class OrderWire:
         self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
     ) -> pb.SubmitRequest:
         """See :class:`matchengine.client.session.Wire`."""
+        key = None
+        if isinstance(command, KeyedBatch):
+            command, key = command.commands, command.key
         packed, commands = (command, ()) if isinstance(command, bytes) else (b"", command)
         return pb.SubmitRequest(
             session_id=session_id,
@@ -78,6 +91,7 @@ class OrderWire:
             slices=True,
             position=position,
             brief=self._brief,
+            key=key,
         )
 
     def size(self, response: pb.SubmitResponse) -> int:
@@ -784,9 +798,10 @@ def _check_batch(command: Batch) -> None:
         if len(command) > MAX_BATCH_BYTES:
             raise RefusedError(f"packed: {len(command)} bytes are above {MAX_BATCH_BYTES}; split the batch")
         return
-    if not 1 <= len(command) <= MAX_COMMANDS:
-        raise RefusedError(f"commands: {len(command)} are not from 1 to {MAX_COMMANDS}; split the batch")
-    _check_commands(command)
+    commands, fewest = (command.commands, 0) if isinstance(command, KeyedBatch) else (command, 1)
+    if not fewest <= len(commands) <= MAX_COMMANDS:
+        raise RefusedError(f"commands: {len(commands)} are not from {fewest} to {MAX_COMMANDS}; split the batch")
+    _check_commands(commands)
 
 
 def _check_commands(commands: Sequence[object]) -> None:

@@ -16,6 +16,7 @@ from typing import Final, Protocol
 
 from matchengine.edge.contracts import EdgeNode, PendingOutcome
 from matchengine.engine import Outcome
+from matchengine.levels import KEYED_COMMANDS
 from matchengine.security.caller import CALLER, client_name
 from matchengine.security.identity import owner_of
 from matchengine.sessions import (
@@ -30,6 +31,7 @@ from matchengine.sessions import (
     keep_alive_envelope,
     open_envelope,
 )
+from matchengine.sessions.keyed import IdempotencyKey, with_key
 
 #: Random ids that are tried for one session.  A second one is needed less than once in the life of a cluster.
 _MAX_DRAWS: Final = 4
@@ -50,8 +52,13 @@ class SessionRequests:
         self._node = node
         self._machine = machine
 
-    async def propose(self, request: NumberedRequest, command: bytes) -> PendingOutcome:
-        """Propose one command of a session; the outcome may be a refusal for which there is no entry."""
+    async def propose(
+        self, request: NumberedRequest, command: bytes, key: IdempotencyKey | None = None
+    ) -> PendingOutcome:
+        """Propose one command of a session; the outcome may be a refusal for which there is no entry.
+
+        A ``key`` has no effect below its feature level.  A new leader must have applied its log to know that.
+        """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
         if status is not SESSION_OK:
@@ -62,7 +69,10 @@ class SessionRequests:
                 status = await self._standing(session_id)
             if status is not SessionStatus.OK:
                 return _Refused(status)
-        return self._node.propose_command(SessionCommand(session_id, sequence, acknowledged, command))
+        numbered = SessionCommand(session_id, sequence, acknowledged, command)
+        if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
+            numbered = with_key(numbered, key)
+        return self._node.propose_command(numbered)
 
     async def open(self, name: str, draw_id: Callable[[], int]) -> SessionAnswer:
         """Open a session; ``draw_id`` gives random ids.  The answer's value is the id if the status is OK."""

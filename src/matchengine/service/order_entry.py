@@ -25,7 +25,7 @@ from matchengine.exchange.types import Listing
 from matchengine.service.accounts import pack_limits
 from matchengine.service.batches import check_orders, check_size
 from matchengine.service.brief_answers import brief
-from matchengine.service.checks import check_numbering
+from matchengine.service.checks import check_numbering, require_positive
 from matchengine.service.errors import unary
 from matchengine.service.gateway_sessions import answered_sessions, require_gateway
 from matchengine.service.gateway_sessions import pack_request as pack_changes
@@ -43,6 +43,7 @@ from matchengine.service.stream_handler import answer_stream
 from matchengine.service.translation import REPORTS_AT_ONCE, Translator, require_reports
 from matchengine.service.typed_values import refusal
 from matchengine.sessions import SESSION_OK, SessionAnswer, decode_answer
+from matchengine.sessions.keyed import KEY_BYTES, IdempotencyKey
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
@@ -96,10 +97,18 @@ class _Batches:
         delay_s = self._rate.take(request.session_id, count)
         if delay_s > 0:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
-        return await self._requests.propose(request, packed)
+        key = await self._key(request.key) if request.HasField("key") else None
+        return await self._requests.propose(request, packed, key)
+
+    async def _key(self, key: pb.IdempotencyKey) -> IdempotencyKey:
+        if len(key.name) != KEY_BYTES:
+            raise InvalidArgumentError(f"key.name: {len(key.name)} bytes are not {KEY_BYTES}")
+        require_positive("key.made_time", key.made_time)
+        await self.caught_up()
+        return IdempotencyKey(key.name, key.made_time)
 
     async def _pack(self, request: pb.SubmitRequest) -> bytes:
-        if not request.commands:
+        if not request.commands and not request.HasField("key"):
             raise InvalidArgumentError("packed: empty, like commands; a request has exactly one of the two")
         # First, because the objects for millions of empty commands would take hundreds of megabytes.
         check_size("commands", BATCH_HEADER.size + len(request.commands) * COMMAND.size)

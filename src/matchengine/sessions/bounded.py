@@ -148,7 +148,7 @@ class BoundedTable(SessionTable):
             for session_id, s in self.sessions.items()
             if s.answer_bytes > allowance and s is not executing
         ]
-        # No two commands were executed at the same place of the same entry, so all replicas have the same order.
+        # Sessions that hold the same answer stay in the order of their opening, so all replicas have the same order.
         for _, session_id in sorted(holders, key=itemgetter(0)):
             if self.answer_bytes <= self.limits.answer_bytes:
                 return

@@ -19,6 +19,7 @@ At level 0 both are MALFORMED.  EXPIRE belongs to level 0 and closes nothing fro
 
 COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`matchengine.sessions.gathered`.
 COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`matchengine.compression`.
+From library level 4 on, a command of any kind may have an idempotency key; see :mod:`matchengine.sessions.keyed`.
 
 RAISE_LEVELS is the only envelope of version 2, so that a program from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
@@ -88,6 +89,7 @@ class SessionStatus(IntEnum):
     EVICTED = 10
     EXPIRED = 11
     ENDED_BY_OPERATOR = 12
+    FORGOTTEN = 13
 
 
 #: For the way of every command.  In Python 3.11 a member of an enum is slow to look up, and slower to find by number.

@@ -11,7 +11,15 @@ import msgspec
 
 from matchengine.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
 from matchengine.errors import NewerVersionError
-from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, MAX_LEVEL, SESSION_RULES, Levels, newest_levels
+from matchengine.levels import (
+    COMPRESSED_COMMANDS,
+    GATHERED_COMMANDS,
+    KEYED_COMMANDS,
+    MAX_LEVEL,
+    SESSION_RULES,
+    Levels,
+    newest_levels,
+)
 from matchengine.raft.types import Entry
 from matchengine.security.identity import owner_of
 from matchengine.sessions.bounded import BoundedTable, Ending
@@ -32,6 +40,7 @@ from matchengine.sessions.envelopes import (
 )
 from matchengine.sessions.gathered import decode_commands
 from matchengine.sessions.gathered_execution import GatheredExecution
+from matchengine.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
 from matchengine.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
 from matchengine.state_machine import (
@@ -68,6 +77,7 @@ class SessionMachine:
         self._begin_inner = _beginning_of(inner)
         self._limits = limits
         self._table = self._new_table(0)
+        self._first_answers = FirstAnswers(self.limits)
         #: The cluster's feature levels as of the last entry.
         self.levels = Levels()
         #: The highest levels that this program can execute.
@@ -182,7 +192,7 @@ class SessionMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
-        return snapshot_chunks(self._table, self.levels, self.inner.snapshot())
+        return snapshot_chunks(self._table, self._first_answers, self.levels, self.inner.snapshot())
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.state_machine.Copying`."""
@@ -193,9 +203,11 @@ class SessionMachine:
         reader = SessionSnapshotReader(chunks)
         self._require_executable(reader.levels, "snapshot")
         table, levels = self._new_table(reader.levels.library), reader.levels
-        with reader.read_into(table) as inner:
+        first_answers = FirstAnswers(table.limits)
+        with reader.read_into(table, first_answers) as inner:
             self.inner.restore(inner)
         self._table = table
+        self._first_answers = first_answers
         self.levels = levels
 
     def end_sessions(self, index: int) -> int:
@@ -289,10 +301,28 @@ class SessionMachine:
         session = self._table.sessions.get(command.session_id)
         if session is None:
             return encode_answer(self._table.missing(command.session_id))
+        key = None
+        if command.acknowledged >= KEYED and self.levels.library >= KEYED_COMMANDS:
+            command, key = split_key(command)
         admission = self._table.admit(session, entry.index, command.sequence, command.acknowledged)
-        if admission is SESSION_OK:
+        if admission is not SESSION_OK:
+            return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
+        if key is None:
             return self._execute(entry, session, command.payload, place)
-        return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
+        return self._execute_once(entry, session, command.payload, place, key)
+
+    def _execute_once(
+        self, entry: Entry, session: Session, payload: bytes, place: int, key: IdempotencyKey
+    ) -> Answer | Execution:
+        first = self._first_answers.find(key, entry.index, place)
+        if first is not None:
+            return self._table.keep(session, first)
+        remember = partial(self._first_answers.remember, key, self._table.now)
+        begun = self._execute(entry, session, payload, place)
+        if not isinstance(begun, ANSWER_TYPES):
+            return _Remembered(begun, remember)
+        remember(begun)
+        return begun
 
     def _execute(self, entry: Entry, session: Session, payload: bytes, place: int) -> Answer | Execution:
         command = Entry(
@@ -354,6 +384,23 @@ class _Answered:
     def step(self) -> tuple[bytes, ...]:
         """See :class:`matchengine.state_machine.Execution`."""
         return self._chunks
+
+
+class _Remembered:
+    """The execution of a command with an idempotency key, whose answer goes to ``remember`` as well."""
+
+    __slots__ = ("_execution", "_remember")
+
+    def __init__(self, execution: Execution, remember: Callable[[Answer], None]) -> None:
+        self._execution = execution
+        self._remember = remember
+
+    def step(self) -> tuple[bytes, ...] | None:
+        """See :class:`matchengine.state_machine.Execution`."""
+        chunks = self._execution.step()
+        if chunks is not None:
+            self._remember(chunks)
+        return chunks
 
 
 class _Command:

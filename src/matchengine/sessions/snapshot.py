@@ -12,9 +12,10 @@ import msgspec
 
 from matchengine.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.chunk_reader import ChunkReader
-from matchengine.levels import Levels
+from matchengine.levels import KEYED_COMMANDS, Levels
 from matchengine.sessions.bounded import BoundedTable, Ending
 from matchengine.sessions.envelopes import ANSWER, LEVELS, MAX_SESSION_ID
+from matchengine.sessions.keyed import FirstAnswer, FirstAnswers
 from matchengine.sessions.table import LAST_STAMP, Session, SessionTable
 
 R = TypeVar("R")
@@ -25,6 +26,7 @@ _FRAME_ANSWER: Final = 2
 _FRAME_INNER: Final = 3
 _FRAME_END: Final = 4
 _FRAME_ENDING: Final = 5
+_FRAME_FIRST_ANSWER: Final = 6
 _MAX_FRAME: Final = 64 * 1024 * 1024
 #: At level 0 a snapshot has the format of programs from before feature levels, so that they can read it.
 _MAGIC: Final = b"MESS\x01"
@@ -55,10 +57,15 @@ class _BoundedRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     last_entry: int
 
 
-def snapshot_chunks(table: SessionTable, levels: Levels, inner: Iterator[bytes]) -> Iterator[bytes]:
-    """The chunks of a snapshot of ``table`` as it is now, and of the inner machine's chunks."""
+def snapshot_chunks(
+    table: SessionTable, first_answers: FirstAnswers, levels: Levels, inner: Iterator[bytes]
+) -> Iterator[bytes]:
+    """The chunks of a snapshot of ``table`` and ``first_answers`` as they are now, and of the inner machine."""
+    head = _head(table.now, levels)
+    if levels.library >= KEYED_COMMANDS:
+        head += _U64.pack(first_answers.forgotten_ns)
     endings = list(table.endings.values()) if isinstance(table, BoundedTable) else []
-    return _frames(_head(table.now, levels), endings, list(_frozen_sessions(table)), inner)
+    return _frames(head, endings, list(_frozen_sessions(table)), list(first_answers.kept.values()), inner)
 
 
 class SessionSnapshotReader:
@@ -69,10 +76,17 @@ class SessionSnapshotReader:
         self._now, self.levels = _read_head(self._reader)
 
     @contextmanager
-    def read_into(self, table: SessionTable) -> Generator[Iterator[bytes]]:
-        """Fill ``table``, which must be empty and of these levels; yields the inner machine's chunks."""
+    def read_into(self, table: SessionTable, first_answers: FirstAnswers) -> Generator[Iterator[bytes]]:
+        """Fill both, which must be empty and of these levels; yields the inner machine's chunks."""
         table.now = self._now
-        inner = _inner_chunks(self._reader, _read_sessions(self._reader, table))
+        has_keys = self.levels.library >= KEYED_COMMANDS
+        if has_keys:
+            (first_answers.forgotten_ns,) = _U64.unpack(self._reader.take(_U64.size))
+        kind, body = _read_sessions(self._reader, table)
+        while has_keys and kind == _FRAME_FIRST_ANSWER:
+            _read_first_answer(body, first_answers)
+            kind, body = _next_frame(self._reader)
+        inner = _inner_chunks(self._reader, (kind, body))
         yield inner
         deque(inner, maxlen=0)  # the inner machine may have stopped early; the rest must be valid as well
         self._reader.require_end()
@@ -117,6 +131,7 @@ def _frames(
     head: bytes,
     endings: list[Ending],
     sessions: list[tuple[_SessionRecord | _BoundedRecord, _Held]],
+    first_answers: list[FirstAnswer],
     inner: Iterator[bytes],
 ) -> Iterator[bytes]:
     yield head
@@ -127,6 +142,8 @@ def _frames(
         for sequence, answer in answers:
             for piece in pieces(answer, CHUNK_BYTES):
                 yield _frame(_FRAME_ANSWER, _U64.pack(sequence) + piece)
+    for first in first_answers:
+        yield _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(first))
     for chunk in inner:
         for piece in pieces(chunk, CHUNK_BYTES):
             yield _frame(_FRAME_INNER, piece)
@@ -165,6 +182,14 @@ def _read_ending(body: bytes, table: BoundedTable) -> None:
     if ending.id in table.endings or not _is_id(ending.id) or not _are_numbers(numbers):
         raise ValueError(f"snapshot: the end of session {ending.number} appears twice or has a number out of bounds")
     table.note(ending)
+
+
+def _read_first_answer(body: bytes, first_answers: FirstAnswers) -> None:
+    first = _decoded(body, FirstAnswer)
+    is_valid = _are_numbers((first.made_ns, first.executed_ns)) and not _has_no_header(first.answer)
+    if not is_valid or first.name in first_answers.kept:
+        raise ValueError("snapshot: an idempotency key appears twice, has a time out of bounds, or has no answer")
+    first_answers.add(first)
 
 
 def _read_session(body: bytes, table: SessionTable) -> Session:

@@ -27,6 +27,9 @@ class SessionLimits(msgspec.Struct, frozen=True):
     sessions_per_name: int = 1024
     #: From level 1 on: how many ended sessions are remembered, with the reason.
     endings: int = 4096
+    #: From level 4 on: the largest answer that is kept for an idempotency key, and what all keys may take together.
+    first_answer_bytes: int = 256 * 1024
+    first_answers_bytes: int = 32 * 1024 * 1024
 
     @property
     def allowance(self) -> int:

@@ -357,7 +357,7 @@ class GatewaySessionsResponse(_message.Message):
     def __init__(self, sessions: _Optional[_Iterable[_Union[GatewaySession, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle")
+    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -368,6 +368,7 @@ class SubmitRequest(_message.Message):
     BRIEF_FIELD_NUMBER: _ClassVar[int]
     TAKES_BUNDLES_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -378,7 +379,16 @@ class SubmitRequest(_message.Message):
     brief: bool
     takes_bundles: bool
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    key: IdempotencyKey
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ...) -> None: ...
+
+class IdempotencyKey(_message.Message):
+    __slots__ = ("name", "made_time")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    MADE_TIME_FIELD_NUMBER: _ClassVar[int]
+    name: bytes
+    made_time: int
+    def __init__(self, name: _Optional[bytes] = ..., made_time: _Optional[int] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle")
