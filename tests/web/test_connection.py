@@ -158,7 +158,7 @@ async def subscribing(folder, feed):
     values["signature"] = sign(key.secret, payloads_of(values)[0])
     settings = SimpleNamespace(keys=KeyFile(folder / "keys"))
     gateway = SimpleNamespace(
-        settings=settings, accounts={7: feed}, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
+        settings=settings, feed_of=lambda _call: feed, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
     )
     client = RequestConnection(Socket(room=9), gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})

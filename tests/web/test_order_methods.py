@@ -38,7 +38,7 @@ class Gateway:
         self.sent, self.deadlines, self.orders = [], [], self
         self._answer, self._reports = answer, reports
         self.feed = AccountFeed(Reader())
-        self.accounts = {7: self.feed}
+        self.feed_of = lambda _call: self.feed
 
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)

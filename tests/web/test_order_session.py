@@ -68,7 +68,7 @@ def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
 
     gateway = SimpleNamespace(
         market=market,
-        accounts={7: SimpleNamespace(open_orders=open_orders)},
+        feed_of=lambda _call: SimpleNamespace(open_orders=open_orders),
         orders=SimpleNamespace(send=send),
     )
     with pytest.raises(ApiError) as caught:

@@ -32,6 +32,7 @@ def not_allowed(name: str) -> ApiError:
 
 BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
 TIMEOUT: Final = (-1007, "Timeout waiting for response from backend server.", 503)
+NOT_PERMITTED: Final = (-2015, "Invalid API-key, IP, or permissions for action.", 401)
 UNKNOWN_ORDER: Final = (-2011, "Unknown order sent.")
 NO_SUCH_ORDER: Final = (-2013, "Order does not exist.")
 
@@ -78,6 +79,6 @@ def rejection(reason: str) -> ApiError:
     if reason == "TOO_FAST":
         return ApiError(-1015, "Too many new orders.", 429)
     if reason == "ACCOUNT_NOT_GRANTED":
-        return ApiError(-2015, "Invalid API-key, IP, or permissions for action.", 401)
+        return ApiError(*NOT_PERMITTED)
     code, text = _REJECTIONS.get(reason, (-2010, f"Order rejected: {reason}."))
     return ApiError(code, text)

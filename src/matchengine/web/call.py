@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from math import inf
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.parameters import Parameters
 from matchengine.web.signatures import ApiKey
 
@@ -21,3 +22,12 @@ class Call(NamedTuple):
     deadline_s: float = inf
     client: str = ""
     key: ApiKey | None = None
+
+    @property
+    def trader(self) -> str:
+        """The trader for whom the key was made, or ``""``."""
+        return "" if self.key is None else self.key.trader
+
+    def command(self, **fields: Any) -> pb.Command:
+        """A command for the account and the trader of the key."""
+        return pb.Command(account=self.account, trader=self.trader, **fields)

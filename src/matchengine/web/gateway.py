@@ -11,6 +11,7 @@ from matchengine.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.account_feed import AccountFeed
 from matchengine.web.api_errors import BAD_SYMBOL, ApiError
+from matchengine.web.call import Call
 from matchengine.web.cluster_watch import ClusterWatch
 from matchengine.web.connection import Backlog
 from matchengine.web.keys import KeyFile
@@ -66,9 +67,15 @@ class WebGateway:
     def _book_feed(self, symbol: str) -> BookFeed:
         return BookFeed(self.reader, symbol)
 
-    def _account_feed(self, account: int) -> AccountFeed:
-        addresses, tls = self.settings.addresses, self.settings.tls
-        return AccountFeed(ExchangeReader(addresses, account=account, tls=tls, max_unread_bytes=GATEWAY_UNREAD_BYTES))
+    def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
+        (account, trader), addresses, tls = owner, self.settings.addresses, self.settings.tls
+        return AccountFeed(
+            ExchangeReader(addresses, account=account, trader=trader, tls=tls, max_unread_bytes=GATEWAY_UNREAD_BYTES)
+        )
+
+    def feed_of(self, call: Call) -> AccountFeed:
+        """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
+        return self.accounts.get((call.account, call.trader))
 
     async def close(self) -> None:
         """End all feeds, and close all connections to the cluster."""

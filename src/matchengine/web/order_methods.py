@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from matchengine.client.partners import partner_number
-from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web import order_answers as answers
 from matchengine.web import order_requests as requests
@@ -55,6 +55,7 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _response_type(call.parameters)
     call.parameters.require_all_read()
     await gateway.market(request.symbol)
+    await gateway.feed_of(call).reader.last_report()  # refused if the account is not granted
     return {}
 
 
@@ -67,7 +68,7 @@ def _response_type(parameters: Parameters, default: str = "") -> str:
 
 async def _place(gateway: WebGateway, call: Call, request: pb.NewOrder, response_type: str) -> dict[str, Any]:
     market = await gateway.market(request.symbol)
-    answer = await gateway.orders.send(pb.Command(account=call.account, new_order=request), call.deadline_s)
+    answer = await gateway.orders.send(call.command(new_order=request), call.deadline_s)
     reports = list(answer.reports)
     _raise_rejection(reports)
     return answers.placed(*_as_sent(call.parameters, reports, answer.exchange_time), market, response_type)
@@ -103,10 +104,10 @@ async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: 
     """The answer if both orders are accepted; otherwise ApiError, after a single accepted one was cancelled."""
     stop.partner = partner_number(limit.text_id)
     # The stop order would become the partner of an older order with this id.
-    if (await gateway.accounts.get(call.account).reader.order(cl_ord_id=limit.text_id)).found:
+    if (await gateway.feed_of(call).reader.order(cl_ord_id=limit.text_id)).found:
         raise rejection("DUPLICATE_CL_ORD_ID")
     # The limit order is first: it cannot trade at once, and without it the stop order is rejected.
-    commands = [pb.Command(account=call.account, new_order=order) for order in (limit, stop)]
+    commands = [call.command(new_order=order) for order in (limit, stop)]
     answer = await gateway.orders.send_together(commands, call.deadline_s)
     rejected = next((report for report in answer.reports if report.exec_type in _REJECTED), None)
     if rejected is None:
@@ -134,6 +135,9 @@ async def _find(feed: AccountFeed, symbol: str, order_id: int, client_id: str) -
         raise ApiError(-1102, "Param 'origClientOrderId' or 'orderId' must be sent, but both were empty/null!")
     try:
         found = await (feed.reader.order(order_id=order_id) if order_id else feed.reader.order(cl_ord_id=client_id))
+    except ForbiddenError:
+        await feed.reader.last_report()  # raises the same, unless only the order is that of another account
+        return None
     except RefusedError:  # the text cannot be a client id
         return None
     is_own = found.account == feed.reader.account and found.symbol == symbol and found.order_id
@@ -143,12 +147,12 @@ async def _find(feed: AccountFeed, symbol: str, order_id: int, client_id: str) -
 async def _cancel(
     gateway: WebGateway, call: Call, symbol: str, order_id: int, client_id: str, name: str
 ) -> dict[str, Any]:
-    feed = gateway.accounts.get(call.account)
+    feed = gateway.feed_of(call)
     found = await _find(feed, symbol, order_id, client_id)
     if found is None or not found.found:
         raise ApiError(*UNKNOWN_ORDER)
     order = feed.known(found)
-    await _change(gateway, call, order, pb.Command(account=call.account, cancel=requests.cancel(found)))
+    await _change(gateway, call, order, call.command(cancel=requests.cancel(found)))
     return answers.canceled(order, name)
 
 
@@ -158,7 +162,7 @@ async def _change(gateway: WebGateway, call: Call, order: Order, command: pb.Com
     _raise_rejection(list(answer.reports))
     answer.reports[0].exchange_time = answer.exchange_time
     order.apply(answer.reports[0])
-    await gateway.accounts.get(call.account).complete([order])
+    await gateway.feed_of(call).complete([order])
     return answer
 
 
@@ -173,10 +177,10 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """Cancel all orders of the account in a market."""
     market = await gateway.market(call.parameters.text("symbol"))
-    feed = gateway.accounts.get(call.account)
+    feed = gateway.feed_of(call)
     orders = {order.order_id: order for order in await feed.open_orders(market.symbol, patience_s=0)}
     request = pb.CancelAll(symbol=market.symbol)
-    answer = await gateway.orders.send(pb.Command(account=call.account, cancel_all=request), call.deadline_s)
+    answer = await gateway.orders.send(call.command(cancel_all=request), call.deadline_s)
     _raise_rejection(list(answer.reports))
     canceled = []
     for report in answer.reports:
@@ -197,7 +201,7 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
     # Binance's futures have a timer for each symbol.  A client that names one would lose the orders of all others.
     call.parameters.require_all_read()
     request = pb.CancelAll(after=after_ms * 1_000_000)
-    answer = await gateway.orders.send(pb.Command(account=call.account, cancel_all=request), call.deadline_s)
+    answer = await gateway.orders.send(call.command(cancel_all=request), call.deadline_s)
     _raise_rejection(list(answer.reports))
     return {"countdownTime": str(after_ms)}
 
@@ -205,7 +209,7 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Lower the quantity of an order, which keeps its place."""
     parameters = call.parameters
-    feed, symbol = gateway.accounts.get(call.account), parameters.text("symbol")
+    feed, symbol = gateway.feed_of(call), parameters.text("symbol")
     found = await _find(feed, symbol, parameters.number("orderId", 0), parameters.optional("origClientOrderId"))
     if found is None or not found.found:
         raise ApiError(*UNKNOWN_ORDER)
@@ -213,7 +217,7 @@ async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:
     if not 0 < parameters.decimal("newQty") < Decimal(order.quantity):
         raise ApiError(-2038, "Order amend (quantity increase) is not supported.")
     change = requests.new_quantity(found, parameters.text("newQty"))
-    answer = await _change(gateway, call, order, pb.Command(account=call.account, symbol=symbol, replace=change))
+    answer = await _change(gateway, call, order, call.command(symbol=symbol, replace=change))
     return {"transactTime": order.updated_ms, "executionId": answer.index, "amendedOrder": answers.amended(order)}
 
 
@@ -249,7 +253,7 @@ async def _outcome(doing: Awaitable[dict[str, Any]]) -> dict[str, Any] | ApiErro
 
 async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """An order, open or not."""
-    parameters, feed = call.parameters, gateway.accounts.get(call.account)
+    parameters, feed = call.parameters, gateway.feed_of(call)
     order_id, client_id = parameters.number("orderId", 0), parameters.optional("origClientOrderId")
     found = await _find(feed, parameters.text("symbol"), order_id, client_id)
     if found is None:
@@ -262,12 +266,12 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     symbol = call.parameters.optional("symbol")
     if symbol:
         await gateway.market(symbol)
-    return [answers.queried(order) for order in await gateway.accounts.get(call.account).open_orders(symbol)]
+    return [answers.queried(order) for order in await gateway.feed_of(call).open_orders(symbol)]
 
 
 async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The orders of the account in a market, from an id or a time on, or the latest."""
-    parameters, feed = call.parameters, gateway.accounts.get(call.account)
+    parameters, feed = call.parameters, gateway.feed_of(call)
     symbol, limit = (await gateway.market(parameters.text("symbol"))).symbol, parameters.limit(500, _MOST_ROWS)
     first, since = parameters.number("orderId", 0), parameters.number("startTime", 0)
     until = parameters.number("endTime", 2**62)
@@ -284,7 +288,7 @@ async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 
 async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The fills of the account in a market, from an id or a time on, or the latest."""
-    parameters, feed = call.parameters, gateway.accounts.get(call.account)
+    parameters, feed = call.parameters, gateway.feed_of(call)
     market, limit = await gateway.market(parameters.text("symbol")), parameters.limit(500, _MOST_ROWS)
     order_id, first = parameters.number("orderId", 0), parameters.number("fromId", 0)
     since, until = parameters.number("startTime", 0), parameters.number("endTime", 2**62)
@@ -302,7 +306,7 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 
 async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Positions in the place of balances."""
-    found = await gateway.accounts.get(call.account).reader.account_status()
+    found = await gateway.feed_of(call).reader.account_status()
     rows = balances(found, gateway.settings.quote)
     if call.parameters.optional("omitZeroBalances") == "true":
         rows = [row for row in rows if Decimal(row["free"])]

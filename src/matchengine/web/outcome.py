@@ -6,8 +6,8 @@ import logging
 from collections.abc import Awaitable
 from typing import Any
 
-from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.web.api_errors import ApiError
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
+from matchengine.web.api_errors import NOT_PERMITTED, ApiError
 
 logger = logging.getLogger(__name__)
 
@@ -16,6 +16,8 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
     """An error in Binance's form."""
     if isinstance(error, ApiError):
         return error
+    if isinstance(error, ForbiddenError):
+        return ApiError(*NOT_PERMITTED)
     if isinstance(error, RefusedError):
         return ApiError(-1130, str(error))
     logger.warning("a request has failed: %(why)s", {"why": error})

@@ -101,7 +101,7 @@ class RequestConnection(WebConnection):
     # --- the user data stream --------------------------------------------------------------
 
     async def _follow(self, call: Call) -> dict[str, int]:
-        feed, number = self._gateway.accounts.get(call.account), next(self._numbers)
+        feed, number = self._gateway.feed_of(call), next(self._numbers)
         await feed.catch_up()
         if any(feed is followed for followed, _ in self._accounts.values()):
             # Each would get every event.

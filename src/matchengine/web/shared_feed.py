@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterab
 from contextlib import asynccontextmanager
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import ForbiddenError, MatchEngineError
 from matchengine.web.api_errors import TIMEOUT, ApiError
 from matchengine.web.frames import StreamEvents
 
@@ -97,6 +97,9 @@ class SharedFeed(ABC):
                     return await self.follow()
             except TimeoutError:
                 logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
+            except ForbiddenError:
+                self._interrupt(f"{self} is not granted")
+                raise
             finally:
                 self._attempt = None
 
@@ -211,7 +214,11 @@ class SharedFeed(ABC):
                 "%(feed)s has a gap: the nodes have forgotten sequences %(first)s to %(last)s",
                 {"feed": self, "first": self.sequence + 1, "last": sequence},
             )
-        gap = StreamEvents([], f"{self} has a gap")
+        self._interrupt(f"{self} has a gap")
+
+    def _interrupt(self, reason: str) -> None:
+        """Tell all subscribers that they miss events from here on."""
+        gap = StreamEvents([], reason)
         for subscriber in [each for subscribers in self._subscribers.values() for each in subscribers]:
             subscriber(gap)
 

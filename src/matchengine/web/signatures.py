@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from matchengine.web.api_errors import ApiError
+from matchengine.web.api_errors import NOT_PERMITTED, ApiError
 from matchengine.web.parameters import Parameters
 
 _DEFAULT_WINDOW_MS: Final = 5000
@@ -75,7 +75,7 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     expected = [sign(key.secret if key else _NO_SECRET, payload) for payload in payloads]
     is_right = any(hmac.compare_digest(each.encode(), signature.lower().encode()) for each in expected)
     if key is None:
-        raise ApiError(-2015, "Invalid API-key, IP, or permissions for action.", 401)
+        raise ApiError(*NOT_PERMITTED)
     if not is_right:
         raise ApiError(-1022, "Signature for this request is not valid.")
     if timestamp > now_ms + _MAX_AHEAD_MS:
