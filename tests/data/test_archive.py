@@ -15,7 +15,7 @@ import pytest
 from matchengine.data.archive import ArchivedBooks, ArchivedFeed, Archiver, FeedRows
 from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.tables import trade_table
-from matchengine.errors import CorruptionError, RefusedError
+from matchengine.errors import CorruptionError, DataDirError, RefusedError
 from matchengine.storage.files import OsFileSystem
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.v1 import exchange_pb2 as pb
@@ -242,6 +242,28 @@ def test_another_exchange_is_noticed():
     ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 3), 5000)
     with pytest.raises(RefusedError, match="up to sequence 5000, but the exchange only to 100"):
         archive(fs, RecordedFeed())
+
+
+def archive_with(tmp_path, metadata):
+    path = tmp_path / "2026-09-25-001.parquet"
+    pq.write_table(trades(1, 3).replace_schema_metadata({"matchengine": metadata}), path)
+    return path
+
+
+def test_a_file_without_a_format_version_goes_on_and_gets_one(tmp_path):
+    path = archive_with(tmp_path, '{"after":0,"sequence":5,"last_id":3}')
+    assert ArchiveFiles(OsFileSystem(), tmp_path, "trade_id").add(trades(1, 6), 10) == 3
+    assert pq.read_table(path).equals(trades(1, 6))
+    assert pq.read_schema(path).metadata[b"matchengine"] == b'{"format":1,"after":0,"sequence":10,"last_id":6}'
+
+
+def test_an_archive_of_a_newer_format_is_refused_and_left_alone(tmp_path):
+    path = archive_with(tmp_path, '{"format":2,"sequence":"of another type"}')
+    unfinished = path.with_name(f".{path.name}")
+    unfinished.touch()
+    with pytest.raises(DataDirError, match=r"001\.parquet: format version 2, but this program reads archives up to 1"):
+        ArchiveFiles(OsFileSystem(), tmp_path, "trade_id")
+    assert unfinished.exists()
 
 
 @pytest.mark.parametrize("content", [b"", b"PAR1PAR1", b"other"])

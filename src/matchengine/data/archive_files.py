@@ -19,9 +19,11 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from matchengine.data.tables import joined, widened
-from matchengine.errors import CorruptionError
+from matchengine.errors import CorruptionError, DataDirError
 from matchengine.storage.files import TEMPORARY_SUFFIX, FileSystem, make_directory, publish, read_file, replace_file
 
+#: Each file states the version of its format; a file that does not has the first.
+FORMAT_VERSION: Final = 1
 #: A file is written again whenever rows are added, which takes some tenths of a second at this size.
 MOST_ROWS: Final = 2**19
 _NAME: Final = re.compile(r"(\d{4}-\d\d-\d\d)-(\d{3,})\.parquet")
@@ -42,10 +44,17 @@ class ArchivedSpan(msgspec.Struct, frozen=True):
     last_id: int = 0
 
 
+class _Format(msgspec.Struct):
+    """What every version keeps in a file's metadata, beside the fields of its span."""
+
+    format: int = 1
+
+
 class ArchiveFiles:
     """The files of one feed in ``folder``, whose rows have their ids in the column ``row_id``.
 
-    ``span.sequence`` is where the feed goes on.  Methods raise OSError, and CorruptionError for a damaged file.
+    ``span.sequence`` is where the feed goes on.  Methods raise OSError, CorruptionError for a damaged file, and
+    DataDirError for a file of a newer format.
     """
 
     def __init__(self, fs: FileSystem, folder: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
@@ -59,14 +68,14 @@ class ArchiveFiles:
         self._day, self._number, self._rows = "", 0, 0
         self._is_behind_gap = False
         make_directory(fs, folder)
-        for name in fs.listdir(folder):
-            if _UNFINISHED.fullmatch(name):
-                fs.unlink(folder / name)
         if found := self._names():
             newest = found[-1]
             self._day, self._number, self.path = newest[1], int(newest[2]), folder / newest[0]
             rows = self._read(self.path)
             self._rows, self.span = rows.num_rows, _span_of(self.path, rows)
+        for name in fs.listdir(folder):
+            if _UNFINISHED.fullmatch(name):
+                fs.unlink(folder / name)
 
     def add(self, rows: pa.Table, sequence: int) -> int:
         """Write rows up to a sequence, in order of their times; returns the number of new ones."""
@@ -125,7 +134,8 @@ class ArchiveFiles:
 
     def _write(self, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
         sink = pa.BufferOutputStream()
-        pq.write_table(rows.replace_schema_metadata({_KEY: msgspec.json.encode(span)}), sink, compression="zstd")
+        metadata = msgspec.json.encode({"format": FORMAT_VERSION, **msgspec.structs.asdict(span)})
+        pq.write_table(rows.replace_schema_metadata({_KEY: metadata}), sink, compression="zstd")
         # pandas and Arrow pass over names with a point at the beginning.
         hidden = path.with_name(f".{path.name}")
         replace_file(self._fs, hidden, sink.getvalue().to_pybytes())
@@ -139,8 +149,15 @@ class ArchiveFiles:
 
 
 def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
+    metadata = (rows.schema.metadata or {}).get(_KEY, b"")
     try:
-        return msgspec.json.decode((rows.schema.metadata or {}).get(_KEY, b""), type=ArchivedSpan)
+        version = msgspec.json.decode(metadata, type=_Format).format
+        if version > FORMAT_VERSION:
+            raise DataDirError(
+                f"{path}: format version {version}, but this program reads archives up to {FORMAT_VERSION}; "
+                "use a newer matchengine, or another folder"
+            )
+        return msgspec.json.decode(metadata, type=ArchivedSpan)
     except msgspec.DecodeError as error:
         raise CorruptionError(f"{path}: this file was not written by matchengine archive: {error}") from error
 
