@@ -15,6 +15,7 @@ from matchengine.engine import EngineName
 from matchengine.levels import Levels
 from matchengine.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replica.snapshot_policy import SnapshotPolicy
+from matchengine.user_files import expand_home
 
 ENGINE_TIMING: Final = {EngineName.MATCHENGINE: FAST, EngineName.HASHICORP: HASHICORP}
 #: Busy clients keep at least the rest of the time, in percent.
@@ -74,7 +75,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     ``tls`` is a folder with the node's certificate (``docs/security.md``).  Without it there is no authentication
     and no encryption, and only ``insecure`` lets the node listen beyond the loopback interface.
 
-    Raises ValueError, which names the field, for settings that cannot work.
+    In paths, ``~`` is the home folder.  Raises ValueError, which names the field, for settings that cannot work.
     """
 
     id: str
@@ -120,6 +121,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
         folder: object = self.data_dir  # whose type a program without annotations may miss
         if not folder or not isinstance(folder, str | os.PathLike):
             raise ValueError(f"data_dir: {folder!r} is not the path of a folder")
+        self._expand_paths()
         self._check_numbers()
         if self.feature_level is not None and not self.founders:
             raise ValueError(
@@ -128,6 +130,12 @@ class NodeConfig(msgspec.Struct, frozen=True):
         if self.members:
             self._check_members()
         self._check_security()
+
+    def _expand_paths(self) -> None:
+        for field in ("data_dir", "engine_program", "tls"):
+            if given := getattr(self, field):
+                path = expand_home(given)
+                msgspec.structs.force_setattr(self, field, path if isinstance(given, str) else Path(path))
 
     def _check_numbers(self) -> None:
         if not 0 < self.session_idle_s < math.inf:

@@ -144,7 +144,7 @@ class ClusterError(MatchEngineError):
     """A local cluster could not be started, or made no progress; the text ends with the last log lines of its nodes."""
 
 
-class InputError(MatchEngineError):
+class InputError(MatchEngineError, ValueError):
     """A recording or an option of its replay is invalid; the text names the place, the value and the rule."""
 
 

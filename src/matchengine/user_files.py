@@ -35,6 +35,14 @@ _ZIP: Final = b"PK\x03\x04"
 _ZSTD: Final = b"\x28\xb5\x2f\xfd"
 
 
+def expand_home(path: str | os.PathLike[str]) -> str:
+    """The path with the home folder in the place of a leading ``~``, unless it exists as it is written.
+
+    A node whose data is in a folder with the name ``~`` must not start without it.
+    """
+    return os.fspath(path) if os.path.lexists(path) else os.path.expanduser(path)
+
+
 def read_toml(path: str | os.PathLike[str]) -> dict[str, Any]:
     """The settings in a TOML file."""
     text = read_text(path)
@@ -54,7 +62,7 @@ def read_text(path: str | os.PathLike[str]) -> str:
 def read_bytes(path: str | os.PathLike[str]) -> bytes:
     """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home folder."""
     with _named(path):
-        with open(os.path.expanduser(path), "rb") as file:
+        with open(expand_home(path), "rb") as file:
             content = _unpacked(_bounded(file))
         if len(content) > MAX_BYTES:
             raise ValueError(f"has more than {MAX_BYTES} bytes, the limit for a file")

@@ -10,6 +10,9 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.cli.reload import reload_settings
+from matchengine.config import NodeConfig
+from matchengine.engines.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
+from matchengine.security.folder import TlsFolder
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -114,3 +117,29 @@ def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
     assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
     history = started[0].inner.history
     assert (history.most_bytes, history.most_batches) == (3 * 2**20, 50)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_file_from_windows_with_paths_in_the_home_folder(tmp_path, monkeypatch, encoding):
+    started = []
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
+    monkeypatch.setattr("matchengine.cli.node.run_process", lambda config, *_, **__: started.append(config))
+    (tmp_path / "node.toml").write_text('id = "a"\r\ndata_dir = "~/data"\r\ntls = "~/certs"\r\n', encoding)
+    assert main(["node", "--config=~/node.toml"]) == 0
+    assert (started[0].data_dir, started[0].tls) == (tmp_path / "data", f"{tmp_path}/certs")
+
+
+def test_variables_have_paths_in_the_home_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv(PROGRAM_VARIABLE, "~/engine")
+    (tmp_path / "engine").touch(0o700)
+    assert find_program() == tmp_path / "engine"
+    with pytest.raises(ValueError, match=f"{tmp_path}/certs"):
+        TlsFolder("~/certs")
+
+
+def test_a_node_keeps_its_data_in_a_folder_with_the_name_of_the_tilde(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "~" / "data").mkdir(parents=True)
+    assert NodeConfig("a", "127.0.0.1:7", "~/data").data_dir == "~/data"

@@ -15,6 +15,7 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.printable import json_line
+from matchengine.user_files import expand_home
 
 if TYPE_CHECKING:
     from matchengine.data.archive import ArchiveProgress
@@ -65,7 +66,7 @@ def archive(
     if not 0 <= every <= 3600:
         complain(f"--every {every:g} is not from 0 to 3600")
         return Exit.USAGE
-    settings = ArchiveSettings(dir, symbols, [*map(_number, account)], books, every, once)
+    settings = ArchiveSettings(Path(expand_home(dir)), symbols, [*map(_number, account)], books, every, once)
     is_complete = True
 
     def tell(progress: ArchiveProgress) -> None:

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from matchengine.security.identity import Identity, parse_identity
+from matchengine.user_files import expand_home
 
 AUTHORITIES: Final = "ca.crt"
 CERTIFICATE: Final = "tls.crt"
@@ -59,7 +60,7 @@ class TlsFolder:
     """The files in ``folder``; ValueError if they cannot be used, with the reason and the remedy."""
 
     def __init__(self, folder: str | os.PathLike[str], clock: Callable[[], float] = time.monotonic) -> None:
-        self.folder = Path(folder)
+        self.folder = Path(expand_home(folder))
         self._clock = clock
         self._stamp = _stamp(self.folder)
         self._current = read_credentials(self.folder)

@@ -13,6 +13,7 @@ from typing import Final
 
 from matchengine.config import NodeConfig
 from matchengine.errors import EngineError
+from matchengine.user_files import expand_home
 
 PROGRAM: Final = "matchengine-hashicorp"
 PROGRAM_VARIABLE: Final = "MATCHENGINE_HASHICORP"
@@ -29,7 +30,7 @@ def find_program(named: str | Path | None = None) -> Path:
 
     Raises EngineError, with instructions to build it.
     """
-    for source, path in (("engine_program", named), (PROGRAM_VARIABLE, os.environ.get(PROGRAM_VARIABLE))):
+    for source, path in (("engine_program", named), (PROGRAM_VARIABLE, expand_home(os.getenv(PROGRAM_VARIABLE, "")))):
         if path:
             if not os.access(path, os.X_OK) or Path(path).is_dir():
                 raise EngineError(f"{source}: {path} is not an executable file")
