@@ -64,6 +64,8 @@ class AcceptedConnections:
     @staticmethod
     def handles() -> Collection[int]:
         """The file descriptors of this process; none where or when the system does not tell."""
+        if not hasattr(socket, "TCP_INFO"):  # of Linux; without it, nothing can be learned from a descriptor
+            return ()
         try:
             return [int(name) for name in os.listdir(_HANDLES)]
         except OSError as error:

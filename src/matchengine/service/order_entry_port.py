@@ -38,13 +38,11 @@ _OWN_BYTES: Final = 64 * 1024
 _LOOK_S: Final = 1.0
 #: How long the port waits for the end of its connections when it stops, in seconds.
 _CLOSE_S: Final = 3.0
-#: The system drops a connection whose client machine has been silent for half a minute.
+#: The system drops a connection whose client machine has been silent for half a minute.  Only Linux has all of them.
+_TCP_OPTIONS: Final = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 30_000}
 _SOCKET_OPTIONS: Final = (
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
-    (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 30_000),
+    *((socket.IPPROTO_TCP, getattr(socket, name), n) for name, n in _TCP_OPTIONS.items() if hasattr(socket, name)),
 )
 
 

@@ -129,15 +129,20 @@ class OsFileSystem:
 
     def fallocate(self, handle: int, size: int) -> None:
         """See :meth:`FileSystem.fallocate`."""
-        os.posix_fallocate(handle, 0, size)
+        if hasattr(os, "posix_fallocate"):
+            os.posix_fallocate(handle, 0, size)
+            return
+        # Zeros that are written take their blocks; a file that is only made longer would find the disk full later.
+        while (end := self.size(handle)) < size:
+            os.pwrite(handle, bytes(min(size - end, 2**20)), end)
 
     def fdatasync(self, handle: int) -> None:
         """See :meth:`FileSystem.fdatasync`."""
-        os.fdatasync(handle)
+        getattr(os, "fdatasync", _fsync)(handle)
 
     def fsync(self, handle: int) -> None:
         """See :meth:`FileSystem.fsync`."""
-        os.fsync(handle)
+        _fsync(handle)
 
     def lock(self, handle: int) -> bool:
         """See :meth:`FileSystem.lock`."""
@@ -171,9 +176,17 @@ class OsFileSystem:
         """See :meth:`FileSystem.fsync_dir`."""
         handle = SPARE_FILES.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(handle)
+            _fsync(handle)
         finally:
             SPARE_FILES.close(handle)
+
+
+def _fsync(handle: int) -> None:
+    # The fsync of macOS leaves the data in the cache of the drive.
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)
+    else:
+        os.fsync(handle)
 
 
 def _open(path: Path, flags: int) -> int:

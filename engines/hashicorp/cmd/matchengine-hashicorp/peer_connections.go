@@ -27,5 +27,7 @@ func reconnecting(connect time.Duration) []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: max(minPeerConnect, connect)}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerSilence}),
+		// A proxy in the environment is meant for the web.
+		grpc.WithNoProxy(),
 	}
 }

@@ -44,7 +44,8 @@ class SocketFolder:
 
     def socket_path(self, name: str) -> str:
         """Where to bind ``name``."""
-        return f"/proc/self/fd/{self._handle}/{name}"
+        short = Path(f"/proc/self/fd/{self._handle}")  # of Linux
+        return f"{short if short.exists() else self.path.absolute()}/{name}"
 
     def listen(self, name: str) -> socket.socket:
         """A listening socket with mode 0600."""
