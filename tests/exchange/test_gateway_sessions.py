@@ -138,6 +138,20 @@ def test_below_level_4_there_are_none(engine_class):
     assert engine.state_hash() == before
 
 
+@ENGINES
+def test_from_level_7_on_a_session_knows_when_its_numbers_began(engine_class):
+    engine = listed(engine_class(level=6))
+    change(engine, SessionChange(CLAIM, "A"), SessionChange(CLAIM, "B"))
+    dated = store("A", 1, 5, 6, 4, 3, 99)
+    for content in (pack_changes([dated]), session_batch([(0, 1, dated)], ORDER)):
+        (report,) = reports(engine.execute(content, 0))
+        assert Reason(report.reason) is Reason.MALFORMED_BATCH
+    engine.raise_level(7)
+    engine.execute(session_batch([(0, 1, dated)], ORDER), 0)
+    claimed = change(engine, SessionChange(CLAIM, "B"), SessionChange(CLAIM, "A"))
+    assert claimed == [GatewaySession(3), GatewaySession(4, 5, 6, 4, 3, 99)]
+
+
 def test_their_number_is_bounded():
     engine = MatchingEngine()
     for start in range(0, MAX_GATEWAY_SESSIONS, 512):
@@ -153,7 +167,7 @@ def test_their_number_is_bounded():
     assert len(copy.gateway_sessions.all()) == MAX_GATEWAY_SESSIONS
 
 
-numbers = st.tuples(*(5 * [st.integers(0, 3)])).map(GatewaySession._make)
+numbers = st.tuples(*(6 * [st.integers(0, 3)])).map(GatewaySession._make)
 changes = st.builds(SessionChange, st.sampled_from(SessionAction), st.sampled_from("AB"), numbers)
 
 

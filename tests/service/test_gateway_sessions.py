@@ -88,6 +88,12 @@ async def test_below_level_4_they_are_refused_by_name(trading):
             await client.change_gateway_sessions([change(CLAIM)])
 
 
+async def test_below_level_7_a_schedule_is_refused_by_name(trading):
+    async with trading(level=6) as (client, _):
+        with pytest.raises(RefusedError, match=r"with a schedule: this needs feature level 0\.7"):
+            await client.change_gateway_sessions([change(STORE, began=1)])
+
+
 async def test_traders_are_no_gateways():
     CALLER.set("trader tom")
     with pytest.raises(ForbiddenError, match="trader tom is a trader"):

@@ -144,7 +144,7 @@ class BaseEngine(ABC):
 
     def _orders_of_sessions(self, batch: bytes, count: int) -> bytes | None:
         try:
-            records, changes, texts = split_session_orders(batch, count)
+            records, changes, texts = split_session_orders(batch, count, self._level)
         except ValueError:
             return None
         # Before the sessions change, because malformed texts make the whole batch invalid.
@@ -157,7 +157,7 @@ class BaseEngine(ABC):
         if kind == KIND_GRANTS and self._level > 1:
             return self._answer(KIND_ORDERS, self._grant(batch, count))
         if kind == KIND_SESSIONS and self._level > 3:
-            records = self.gateway_sessions.execute(batch, count)
+            records = self.gateway_sessions.execute(batch, count, self._level)
             return None if records is None else self._answer(KIND_SESSIONS, records)
         return None
 

@@ -19,9 +19,15 @@ from matchengine.exchange.types import MAX_INT64, CommandType, Reason
 
 MAX_GATEWAY_SESSIONS: Final = 4_096
 MAX_NAME_BYTES: Final = 64
+#: The machine level from which on a session can have ``began``.
+SCHEDULED_SESSIONS: Final = 7
 
 #: epoch, then the numbers of :class:`GatewaySession`.
 _SESSION: Final = Struct("<5Q")
+#: The same with ``began``.  It is left out where it is 0, so such sessions have the same bytes at all levels.
+_DATED_SESSION: Final = Struct("<6Q")
+#: Added to the action of a change that has ``began``.
+_DATED: Final = 0x80
 #: action, length of the name; the name follows.
 _HEAD: Final = Struct("<BB")
 #: The first command record that belongs to a change, and how many there are.
@@ -58,6 +64,8 @@ class GatewaySession(NamedTuple):
     answered: int = 0
     #: How many reports of its account the client has read.
     reported: int = 0
+    #: When the numbers began, in nanoseconds by the clock of a gateway; 0 for a session without a schedule.
+    began: int = 0
 
 
 class SessionChange(NamedTuple):
@@ -79,7 +87,9 @@ def pack_changes(changes: Sequence[SessionChange]) -> bytes:
 
 def read_answer(answer: bytes) -> list[GatewaySession]:
     """The sessions in the answer to a batch of :func:`pack_changes`."""
-    return [GatewaySession(*numbers) for numbers in _SESSION.iter_unpack(answer[ANSWER_HEADER.size :])]
+    records, count = answer[ANSWER_HEADER.size :], ANSWER_HEADER.unpack_from(answer)[3]
+    form = _DATED_SESSION if len(records) == count * _DATED_SESSION.size else _SESSION
+    return [GatewaySession(*numbers) for numbers in form.iter_unpack(records)]
 
 
 def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
@@ -89,8 +99,17 @@ def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
 
 
 def _pack_change(change: SessionChange) -> bytes:
-    name = change.name.encode()
-    return _HEAD.pack(change.action, len(name)) + name + _SESSION.pack(*change.session)
+    name, is_dated = change.name.encode(), bool(change.session.began)
+    return _HEAD.pack(change.action + _DATED * is_dated, len(name)) + name + _pack(change.session, is_dated=is_dated)
+
+
+def _pack(session: GatewaySession, *, is_dated: bool) -> bytes:
+    return _DATED_SESSION.pack(*session) if is_dated else _SESSION.pack(*session[:-1])
+
+
+def _form_of(action: int, level: int) -> Struct:
+    """The form of the session in a change; below its level, _DATED makes an action that does not exist."""
+    return _DATED_SESSION if action & _DATED and level >= SCHEDULED_SESSIONS else _SESSION
 
 
 def is_session_name(name: str) -> bool:
@@ -109,15 +128,17 @@ class GatewaySessions:
         """All sessions, by name."""
         return dict(sorted(self._sessions.items()))
 
-    def execute(self, batch: bytes, count: int) -> list[bytes] | None:
+    def execute(self, batch: bytes, count: int, level: int) -> list[bytes] | None:
         """Make the changes of a batch of kind 6; returns the records of their sessions, or None if it is malformed."""
         try:
-            changes, end = _read_changes(batch, BATCH_HEADER.size, count)
+            changes, end = _read_changes(batch, BATCH_HEADER.size, count, level)
         except ValueError:
             return None
         if end != len(batch):
             return None
-        return [_SESSION.pack(*self._change(change)) for change in changes]
+        sessions = [self._change(change) for change in changes]
+        is_dated = any(session.began for session in sessions)
+        return [_pack(session, is_dated=is_dated) for session in sessions]
 
     def _change(self, change: SessionChange) -> GatewaySession:
         """Make a change, if it is accepted; returns the session as it is then."""
@@ -161,7 +182,7 @@ class GatewaySessions:
         return _TABLE.pack(self.last_epoch, len(changes)) + b"".join(map(_pack_change, changes))
 
 
-def read_sessions(take: Callable[[int], bytes]) -> GatewaySessions:
+def read_sessions(take: Callable[[int], bytes], level: int) -> GatewaySessions:
     """Those that :meth:`GatewaySessions.pack` has written; ``take`` reads so many bytes.  ValueError for others."""
     found: dict[str, GatewaySession] = {}
     last_epoch, count = _TABLE.unpack(take(_TABLE.size))
@@ -170,9 +191,9 @@ def read_sessions(take: Callable[[int], bytes]) -> GatewaySessions:
     last = ""
     for _ in range(count):
         head = take(_HEAD.size)
-        data = head + take(head[1] + _SESSION.size)
+        data = head + take(head[1] + _form_of(head[0], level).size)
         try:
-            change, _ = _read_change(data, 0)
+            change, _ = _read_change(data, 0, level)
         except ValueError as cause:
             raise ValueError(f"snapshot: a session of a gateway: {cause}") from cause
         # Equal states have equal bytes, so there is one order in which sessions can stand.
@@ -183,31 +204,31 @@ def read_sessions(take: Callable[[int], bytes]) -> GatewaySessions:
     return GatewaySessions(found, last_epoch)
 
 
-def _read_change(data: bytes, at: int) -> tuple[SessionChange, int]:
+def _read_change(data: bytes, at: int, level: int) -> tuple[SessionChange, int]:
     """The change at a place, and the place after it; ValueError if there is none."""
     if len(data) - at < _HEAD.size:
         raise ValueError("it is cut off")
     action, length = _HEAD.unpack_from(data, at)
-    start = at + _HEAD.size
-    end = start + length + _SESSION.size
+    start, form = at + _HEAD.size, _form_of(action, level)
+    end = start + length + form.size
     # This decodes any bytes.  Those that are not ASCII are refused below.
     name = data[start : start + length].decode("latin-1")
     if end > len(data) or not is_session_name(name):
         raise ValueError("it is cut off, or has no valid name")
-    numbers = GatewaySession(*_SESSION.unpack_from(data, start + length))
-    return SessionChange(SessionAction(action), name, numbers), end
+    numbers = GatewaySession(*form.unpack_from(data, start + length))
+    return SessionChange(SessionAction(action - _DATED * bool(numbers.began)), name, numbers), end
 
 
-def _read_changes(data: bytes, at: int, count: int) -> tuple[list[SessionChange], int]:
+def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[SessionChange], int]:
     """So many changes, and the place after them; ValueError if there are fewer."""
     changes: list[SessionChange] = []
     for _ in range(count):
-        change, at = _read_change(data, at)
+        change, at = _read_change(data, at, level)
         changes.append(change)
     return changes, at
 
 
-def split_session_orders(batch: bytes, count: int) -> tuple[bytes, list[OrderedChange], bytes]:
+def split_session_orders(batch: bytes, count: int, level: int) -> tuple[bytes, list[OrderedChange], bytes]:
     """The ``count`` command records of a batch of kind 7, the changes after them, and the texts after those.
 
     Raises ValueError for a malformed batch.
@@ -220,7 +241,7 @@ def split_session_orders(batch: bytes, count: int) -> tuple[bytes, list[OrderedC
         known = 0
         for _ in range(missing):
             first, records = _RECORDS.unpack_from(batch, end)
-            change, end = _read_change(batch, end + _RECORDS.size)
+            change, end = _read_change(batch, end + _RECORDS.size, level)
             if not known <= first <= first + records <= count or change.action != SessionAction.STORE:
                 raise ValueError("a change names records of another one or none, or does more than store numbers")
             known = first + records

@@ -220,7 +220,7 @@ class ExchangeSnapshotReader:
             raise ValueError(f"snapshot: format {form} is not one from 1 to {_FORMAT}")
         self.level = form - 1
         self.statistics = self._read_statistics() if self.level > 1 else b""
-        self.gateway_sessions = read_sessions(self._reader.take) if self.level > 3 else GatewaySessions()
+        self.gateway_sessions = read_sessions(self._reader.take, self.level) if self.level > 3 else GatewaySessions()
         self.last_order_id, self.last_trade_id, self._instruments = _COUNTERS.unpack(self._reader.take(_COUNTERS.size))
         # The kernel counts in signed 64-bit integers.
         if max(self.last_order_id, self.last_trade_id) > MAX_INT64:

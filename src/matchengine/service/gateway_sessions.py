@@ -10,6 +10,7 @@ from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.gateway_sessions import (
     MAX_NAME_BYTES,
+    SCHEDULED_SESSIONS,
     GatewaySession,
     OrderedChange,
     SessionAction,
@@ -34,6 +35,13 @@ def require_gateway() -> None:
         raise ForbiddenError(
             f"session: {caller} is a trader; gateways need the certificate of an administrator or a node"
         )
+
+
+def needed_level(sessions: Iterable[pb.GatewaySession]) -> tuple[str, int]:
+    """What errors call these sessions, and the machine level that they need."""
+    if any(session.began for session in sessions):
+        return "sessions of gateways with a schedule", SCHEDULED_SESSIONS
+    return "sessions of gateways", 4
 
 
 def pack_request(request: pb.ChangeGatewaySessionsRequest) -> bytes:
@@ -72,7 +80,7 @@ def _change(action: int, session: pb.GatewaySession) -> SessionChange:
         raise InvalidArgumentError(
             f"name: {session.name[:MAX_NAME_BYTES]!r} is not 1 to {MAX_NAME_BYTES} printable ASCII characters"
         )
-    numbers = (session.epoch, session.next_in, session.next_out, session.answered, session.reported)
+    numbers = (session.epoch, session.next_in, session.next_out, session.answered, session.reported, session.began)
     return SessionChange(SessionAction(action), session.name, GatewaySession(*numbers))
 
 

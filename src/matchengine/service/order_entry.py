@@ -27,7 +27,7 @@ from matchengine.service.batches import check_orders, check_size
 from matchengine.service.brief_answers import brief
 from matchengine.service.checks import check_numbering, require_positive
 from matchengine.service.errors import unary
-from matchengine.service.gateway_sessions import answered_sessions, require_gateway
+from matchengine.service.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.service.gateway_sessions import pack_request as pack_changes
 from matchengine.service.grants import pack_request
 from matchengine.service.instrument_rules import pack_rules
@@ -117,7 +117,8 @@ class _Batches:
         has_sessions = any(command.HasField("session") for command in commands)
         if has_sessions:
             require_gateway()
-            await require_level(self._node, "sessions of gateways", machine=4)
+            what, level = needed_level(command.session for command in commands if command.HasField("session"))
+            await require_level(self._node, what, machine=level)
         await self.caught_up()
         return self._translator.pack(commands, has_sessions=has_sessions)
 
@@ -285,7 +286,8 @@ class OrderEntryService(OrderEntryServicer):
     @unary
     async def ChangeGatewaySessions(self, request: pb.ChangeGatewaySessionsRequest) -> pb.ChangeGatewaySessionsResponse:
         """Claim sessions between gateways and their clients, and store their numbers."""
-        await self._prepare(request, "sessions of gateways", machine=4)
+        what, level = needed_level(change.session for change in request.changes)
+        await self._prepare(request, what, machine=level)
         reply = decode_answer((await (await self._requests.propose(request, pack_changes(request)))).result)
         response = pb.ChangeGatewaySessionsResponse(sequence=request.sequence, status=wire_status(reply.status))
         if reply.status is SESSION_OK:
