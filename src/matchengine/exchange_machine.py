@@ -50,7 +50,7 @@ class ExchangeStateMachine:
 
     def _screened(self, entry: Entry) -> bytes:
         """The batch of an entry, whose sender may not act for every account from level 2 on."""
-        return self.engine.grants.screened(entry.data, entry.client) if entry.level > 1 else entry.data
+        return self.engine.grants.screened(entry.data, entry.client, entry.level) if entry.level > 1 else entry.data
 
     def snapshot(self) -> Iterator[bytes]:
         """See :meth:`MatchingEngine.snapshot`."""

@@ -76,6 +76,6 @@ def run_batch(data: bytes) -> None:
     entry_text(Entry(1, 1, data=command_envelope(1, 1, 0, data)))
     engine = MatchingEngine()
     engine.restore([SNAPSHOTS[0]])
-    for batch in (engine.grants.screened(data, "trader tom"), data):
+    for batch in (engine.grants.screened(data, "trader tom", engine.level), data):
         engine.execute(batch, _TIME + 1)
     MatchingEngine().restore(engine.snapshot())

@@ -274,7 +274,7 @@ def test_a_refused_order_does_not_tell_whose_it_is(exchange_node):
     token = CALLER.set("trader tom")
     try:
         with pytest.raises(ForbiddenError) as refused:
-            require_order(exchange_node, 5, 777)
+            require_order(exchange_node, 5, 777, "")
     finally:
         CALLER.reset(token)
     assert "777" not in str(refused.value)

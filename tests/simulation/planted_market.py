@@ -24,7 +24,7 @@ MARKET = (
             edited(Grants.covers, {"last <= ranges[at - 1][1]": "last < ranges[at - 1][1]"}),
             (F.KILL,), habits=trading, seed=1),
     Planted("a batch is refused by its first account", "", "granted accounts",
-            edited(Grants.screened, {
+            edited(Grants._screened_records, {
                 "not self.covers(trader, account, account)}":
                 "not self.covers(trader, account, account)} & {int.from_bytes(orders[8:12], 'little')}"}),
             (F.KILL,), habits=trading),

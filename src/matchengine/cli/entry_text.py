@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from matchengine.exchange.grants import AccountRange, unpack_grants
+from matchengine.exchange.grants import AccountRange, unpack_grants, unpack_traders
 from matchengine.exchange.layout import (
     BATCH_HEADER,
     COMMAND,
@@ -17,6 +17,7 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_SESSIONS,
     KIND_TEXT_ORDERS,
+    KIND_TRADERS,
     VERSION,
 )
 from matchengine.exchange.types import CommandType, Side
@@ -107,11 +108,21 @@ def _command_text(command: bytes) -> str:
         return f"instrument {body[INSTRUMENT.size :].decode(errors='replace')}"
     if kind == KIND_GRANTS and (grants := unpack_grants(command, count)):
         return _grants_text(*grants)
+    if kind == KIND_TRADERS:
+        return _traders_text(command)
     if kind == KIND_SESSIONS:
         return f"sessions of gateways: {count} changes"
     if kind in (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS) and len(body) >= count * COMMAND.size:
         return _orders_text(body[: count * COMMAND.size])
     return _raw(command)
+
+
+def _traders_text(command: bytes) -> str:
+    try:
+        shares, orders = unpack_traders(command)
+    except ValueError:
+        return _raw(command)
+    return f"{_command_text(orders)}, for trader {', '.join(sorted({trader for trader, _ in shares if trader}))}"
 
 
 def _grants_text(trader: str, ranges: list[AccountRange], is_grant: bool) -> str:

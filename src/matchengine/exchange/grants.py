@@ -2,21 +2,34 @@
 
 Rules of this file. The grants are replicated, so every node refuses the same commands, from the entry of a revocation
 on.  A trader is known by the client name of its session; with certificates, that begins with the identity that opened
-it (``docs/security.md``).  Other clients may act for every account.
+it (``docs/security.md``).  Other clients may act for every account.  A command that a gateway sends for a trader needs
+the grants of both, so naming a trader never allows more.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable
-from struct import Struct
+from collections.abc import Callable, Iterable, Sequence
+from struct import Struct, error
 from typing import Final, TypeAlias
 
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_GRANTS, KIND_ORDERS, KIND_TEXT_ORDERS, VERSION
+from matchengine.exchange.layout import (
+    BATCH_HEADER,
+    COMMAND,
+    KIND_GRANTS,
+    KIND_ORDERS,
+    KIND_SESSION_ORDERS,
+    KIND_TEXT_ORDERS,
+    KIND_TRADERS,
+    VERSION,
+)
 from matchengine.exchange.types import CommandType, Reason
 
 #: The first and the last account.
 AccountRange: TypeAlias = tuple[int, int]
+
+#: From this level on, grants also hold for the traders of gateways, and for the reports in answers.
+EVERY_ROUTE_LEVEL: Final = 7
 
 #: How the client names of traders begin; the trader's name follows, up to a slash.
 TRADER: Final = "trader "
@@ -30,6 +43,10 @@ MAX_SPLIT_RANGES: Final = 2 * MAX_RANGES
 
 #: 1 to grant, 0 to revoke; the length of the trader's name, which follows.
 _HEAD: Final = Struct("<BB")
+#: The number of command records that are for one trader; the length of its name, which follows.
+_SHARE: Final = Struct("<HB")
+#: How such a batch begins: version, kind and the reserved bytes.
+_FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))
 _RANGE: Final = Struct("<II")
 _COUNT: Final = Struct("<I")
 #: Where a command has its account, and ``invalid`` after it, in words of four bytes.
@@ -61,6 +78,33 @@ def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bo
     return None if any(first > last for first, last in named) else (name.decode(), named, bool(is_grant))
 
 
+def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
+    """The batch that says for whom ``orders`` are: each trader, or ``""``, with the number of its next records."""
+    parts = [BATCH_HEADER.pack(VERSION, KIND_TRADERS, 0, len(shares))]
+    for trader, count in shares:
+        # A name that is too long stays so, and has no grants.  To refuse it would fail the commands of others, too.
+        name = trader.encode()[: MAX_TRADER_BYTES + 1]
+        parts += _SHARE.pack(count, len(name)), name
+    return b"".join((*parts, orders))
+
+
+def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
+    """The arguments of :func:`pack_traders`; ValueError if the batch is malformed."""
+    shares, at = [], BATCH_HEADER.size
+    try:
+        for _ in range(BATCH_HEADER.unpack_from(batch)[3]):
+            count, length = _SHARE.unpack_from(batch, at)
+            at += _SHARE.size + length
+            shares.append((batch[at - length : at].decode("latin-1"), count))
+        version, kind, _, records = BATCH_HEADER.unpack_from(batch, at)
+    except error as cause:
+        raise ValueError("the traders are cut off") from cause
+    has_orders = version == VERSION and kind in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
+    if not has_orders or records != sum(count for _, count in shares):
+        raise ValueError("the traders are not followed by as many orders as they have")
+    return shares, batch[at:]
+
+
 class Grants:
     """The accounts of each trader, as ranges in rising order that do not touch."""
 
@@ -68,6 +112,8 @@ class Grants:
         self._ranges: dict[str, list[AccountRange]] = {}
         #: How many ranges there are.
         self._size = 0
+        #: Another object after each change, for those who keep something open for a trader.
+        self.edition = object()
 
     def all(self) -> dict[str, list[AccountRange]]:
         """The ranges of all traders that have any, by name."""
@@ -98,7 +144,7 @@ class Grants:
         # A change that makes no more ranges is accepted even above the limit.
         if is_limited and size > max(self._size, most):
             return Reason.TOO_MANY_GRANTS
-        self._ranges[trader], self._size = after, size
+        self._ranges[trader], self._size, self.edition = after, size, object()
         if not after:
             # Equal grants have equal bytes in snapshots, so a trader without accounts leaves no trace.
             del self._ranges[trader]
@@ -106,30 +152,54 @@ class Grants:
 
     # --- commands --------------------------------------------------------------------------
 
-    def screened(self, batch: bytes, client: str) -> bytes:
-        """The batch as the exchange has to execute it for ``client``.
+    def screened(self, batch: bytes, client: str, level: int) -> bytes:
+        """The batch as the exchange has to execute it for ``client``, without the traders of a gateway.
 
-        A trader's commands for accounts that it may not act for have ACCOUNT_NOT_GRANTED as ``invalid``, and a batch
-        that has no orders is empty, which is malformed.
+        Commands for accounts that are not granted have ACCOUNT_NOT_GRANTED as ``invalid``.  What the client may not
+        send at all is empty, which is malformed.
         """
+        if level >= EVERY_ROUTE_LEVEL and batch.startswith(_FOR_TRADERS):
+            batch = self._screened_for_traders(batch)
         if not client.startswith(TRADER) or len(batch) < BATCH_HEADER.size or batch[0] != VERSION:
             return batch
         _, kind, _, count = BATCH_HEADER.unpack_from(batch)
         # All other kinds are for operators and gateways.
         if kind not in (KIND_ORDERS, KIND_TEXT_ORDERS):
             return b""
-        end = BATCH_HEADER.size + count * COMMAND.size
+        return self._screened_records(batch, _trader(client), 0, count)
+
+    def _screened_for_traders(self, batch: bytes) -> bytes:
+        try:
+            shares, orders = unpack_traders(batch)
+        except ValueError:
+            return b""
+        first = 0
+        for trader, count in shares:
+            if trader:
+                orders = self._screened_records(orders, trader, first, count)
+            first += count
+        return orders
+
+    def _screened_records(self, batch: bytes, trader: str, first: int, count: int) -> bytes:
+        start = BATCH_HEADER.size + first * COMMAND.size
+        end = start + count * COMMAND.size
         # It is malformed, and the exchange answers so.
         if len(batch) < end:
             return batch
-        trader, orders = _trader(client), batch[BATCH_HEADER.size : end]
+        orders = batch[start:end]
         # A fifth of the time that unpacking them one by one takes.  x86 and ARM are little-endian, like the layout.
         accounts = set(memoryview(orders).cast("I")[_ACCOUNT_WORD :: COMMAND.size // 4].tolist())
         # One search is enough if all accounts are in one range.
         if not accounts or self.covers(trader, min(accounts), max(accounts)):
             return batch
         refused = {account for account in accounts if not self.covers(trader, account, account)}
-        return _marked(batch, end, refused) if refused else batch
+        return _marked(batch, range(start, end, COMMAND.size), refused) if refused else batch
+
+    def told_to(self, client: str, level: int) -> list[AccountRange] | None:
+        """The accounts of which the answers to a client may have reports; None for all."""
+        if level < EVERY_ROUTE_LEVEL or not client.startswith(TRADER):
+            return None
+        return self._ranges.get(_trader(client), [])
 
     # --- snapshots -------------------------------------------------------------------------
 
@@ -188,10 +258,10 @@ def _others(ranges: list[AccountRange]) -> list[AccountRange]:
     return [(last + 1, first - 1) for last, first in zip(lasts, firsts, strict=True) if last + 1 < first]
 
 
-def _marked(batch: bytes, end: int, refused: set[int]) -> bytes:
-    """The batch with a mark in each command for one of the accounts."""
+def _marked(batch: bytes, starts: range, refused: set[int]) -> bytes:
+    """The batch with a mark in each command that begins at one of ``starts``, and is for one of the accounts."""
     marked = bytearray(batch)
-    for start in range(BATCH_HEADER.size, end, COMMAND.size):
+    for start in starts:
         # TERMS have other fields there, and belong to the next command.
         account = start + _ACCOUNT_WORD * _WORD.size
         if batch[start] != CommandType.TERMS and _WORD.unpack_from(batch, account)[0] in refused:

@@ -13,6 +13,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
     kind 6  : body = count changes of gateways' sessions, from level 4 on; the answer is of kind 6
     kind 7  : body = count command records (orders) | u32 changes | (u16 first record | u16 records | change)*
               | texts as in kind 4; from level 4 on; the answer is of kind 1
+    kind 8  : body = count times (u16 records | u8 length | name), the traders for whom a gateway sends the next command
+              records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`
@@ -41,6 +43,7 @@ KIND_TEXT_ORDERS: Final = 4
 KIND_GRANTS: Final = 5
 KIND_SESSIONS: Final = 6
 KIND_SESSION_ORDERS: Final = 7
+KIND_TRADERS: Final = 8
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -36,7 +36,7 @@ class ReportSource:
 
         Raises ForbiddenError for the account of somebody else.
         """
-        require_account(self.node, request.account)
+        require_account(self.node, request.account, request.trader)
         accounts = self.followers.accounts
         async with self.followers.follow(accounts, request.account) as feed:
             sequence = feed.sequence
@@ -44,16 +44,22 @@ class ReportSource:
                 sequence = request.after
                 await self.followers.reach_back(accounts, feed, sequence)
             positions = await self.followers.positions(feed, sequence)
-            yield AccountReports(self, feed, positions, takes_packed=request.packed)
+            # The log has gone on meanwhile, perhaps with a revocation.
+            require_account(self.node, request.account, request.trader)
+            yield AccountReports(self, feed, positions, request)
 
 
 class AccountReports:
     """The reports of one account for one client, which has heard everything up to the sequence of ``positions``."""
 
-    def __init__(self, source: ReportSource, feed: Feed, positions: AccountPositions, *, takes_packed: bool) -> None:
+    def __init__(
+        self, source: ReportSource, feed: Feed, positions: AccountPositions, request: pb.ReportsRequest
+    ) -> None:
         self.feed = feed
         #: Whether the client takes packed reports.
-        self.takes_packed = takes_packed
+        self.takes_packed = request.packed
+        #: For whom a gateway follows the account, or ``""``.
+        self.trader = request.trader
         self._source = source
         self._positions = positions
         #: Where the work for the last news counts.
@@ -69,6 +75,10 @@ class AccountReports:
         """Whether this node knows the positions at that sequence."""
         return not self._positions.are_outdated
 
+    def require_grant(self) -> None:
+        """Raise ForbiddenError if the account was revoked."""
+        require_account(self._source.node, self.feed.number, self.trader)
+
     def stand(self, response: pb.ReportsResponse, *, gap: bool = False) -> pb.ReportsResponse:
         """Tell the sequence and the positions there, in ``response``."""
         self._source.translator.add_positions(response, self._positions)
@@ -83,10 +93,11 @@ class AccountReports:
         Raises ForbiddenError if the account was revoked.
         """
         followers, feed = self._source.followers, self.feed
-        require_account(self._source.node, feed.number)
         if self._positions.are_outdated:
             self._positions = await followers.positions(feed, self.sequence)
         self.share = followers.share_of(feed, self.sequence)
+        # After the wait, in which the feed may have got reports from behind a revocation.
+        self.require_grant()
         spans = feed.since(self.sequence, READ_BYTES)
         if spans is None:
             self._positions = await followers.positions(feed, feed.start)

@@ -140,8 +140,11 @@ class FeedsService(FeedsServicer):
         """What an account has traded."""
         await self._require()
         index = await self._node.read_index()
-        require_account(self._node, request.account)
-        return await self._executions.page(request, index)
+        require_account(self._node, request.account, request.trader)
+        page = await self._executions.page(request, index)
+        # The log has gone on meanwhile, perhaps with a revocation.
+        require_account(self._node, request.account, request.trader)
+        return page
 
     @unary
     async def Parties(self, request: pb.PartiesRequest) -> pb.PartiesResponse:

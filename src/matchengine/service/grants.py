@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.errors import ForbiddenError
-from matchengine.exchange.grants import pack_grants
+from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, MAX_TRADER_BYTES, TRADER, pack_grants
 from matchengine.security.caller import CALLER
 from matchengine.security.identity import AccessRole, Identity
 from matchengine.service.batches import check_size
@@ -21,18 +21,29 @@ if TYPE_CHECKING:
     from matchengine.runtime.raft_node import RaftNode
 
 
-def require_account(node: RaftNode, account: int) -> None:
-    """Raise ForbiddenError if the caller is a trader who may not act for the account, as far as this node knows."""
-    caller = CALLER.get()
-    if level_of(node) > 1 and not engine_of(node).grants.allow(caller, account):
-        raise ForbiddenError(f"account: {account} is not granted to {caller} (`matchengine access grant`)")
+def require_account(node: RaftNode, account: int, trader: str) -> None:
+    """Raise ForbiddenError unless the account is granted, as far as this node knows.
+
+    That concerns a caller who is a trader, and the ``trader`` for whom a gateway acts.
+    """
+    if lacking := _without_grant(node, account, trader):
+        raise ForbiddenError(f"account: {account} is not granted to {lacking} (`matchengine access grant`)")
 
 
-def require_order(node: RaftNode, order_id: int, account: int) -> None:
+def require_order(node: RaftNode, order_id: int, account: int, trader: str) -> None:
     """The same for the account of an order that was asked for by its id, without telling whose it is."""
-    caller = CALLER.get()
-    if level_of(node) > 1 and not engine_of(node).grants.allow(caller, account):
-        raise ForbiddenError(f"order_id: {order_id} is not an order of an account that is granted to {caller}")
+    if lacking := _without_grant(node, account, trader):
+        raise ForbiddenError(f"order_id: {order_id} is not an order of an account that is granted to {lacking}")
+
+
+def _without_grant(node: RaftNode, account: int, trader: str) -> str:
+    """The identity to which the account is not granted, or ``""``."""
+    caller, level, grants = CALLER.get(), level_of(node), engine_of(node).grants
+    if level > 1 and not grants.allow(caller, account):
+        return caller
+    if trader and level >= EVERY_ROUTE_LEVEL and not grants.covers(trader, account, account):
+        return TRADER + trader[:MAX_TRADER_BYTES]
+    return ""
 
 
 def pack_request(request: pb.SetGrantsRequest) -> bytes:

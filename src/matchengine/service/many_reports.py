@@ -10,9 +10,11 @@ from typing import Final
 
 import grpc
 
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.layout import REPORT
 from matchengine.service.account_reports import AccountReports, ReportSource
 from matchengine.service.followers import QUIET_S, UPDATES_PER_SLICE, Followers
+from matchengine.service.node_exchange import engine_of
 from matchengine.service.work_share import WorkShare
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -46,6 +48,8 @@ class ManyReportsStream:
         self._new = set[int]()
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
+        #: The grants by which all accounts were last checked.
+        self._edition = engine_of(source.node).grants.edition
         self._response = pb.ManyReportsResponse()
         #: How much of a message the response fills with its reports, and with the accounts that begin there.
         self._filled = 0.0
@@ -88,7 +92,11 @@ class ManyReportsStream:
 
     async def _begin(self, number: int, request: pb.ReportsRequest) -> None:
         ending = AsyncExitStack()
-        account = await ending.enter_async_context(self._source.begin(request))
+        try:
+            account = await ending.enter_async_context(self._source.begin(request))
+        except ForbiddenError as error:
+            self._refuse(number, request.trader, error)
+            return
         ending.enter_context(self._followers.told_of(account.feed, partial(self._wake, number)))
         self._accounts[number], self._endings[number] = account, ending
         self._new.add(number)
@@ -99,6 +107,13 @@ class ManyReportsStream:
             del self._accounts[number]
             self._new.discard(number)
             await self._endings.pop(number).aclose()
+
+    def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
+        """Tell that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
+        if not trader:
+            raise error
+        self._response.parts.add(number=number, refusal=str(error))
+        self._woken.set()
 
     def _wake(self, number: int) -> bool:
         """Look at an account; returns whether nothing was to be looked at before."""
@@ -121,20 +136,33 @@ class ManyReportsStream:
 
     async def _send_news(self) -> None:
         changed, self._changed = self._changed, {}
+        edition = engine_of(self._source.node).grants.edition
+        if edition is not self._edition:
+            # An account without news may have been revoked.
+            self._edition, changed = edition, dict.fromkeys(self._accounts)
         for number in changed:
             account = self._accounts.get(number)
             if account is None:
                 continue  # the client does not follow it any more
-            if number in self._new and account.is_known:
-                account.stand(self._new_part(number))
-                self._filled += 1 / UPDATES_PER_SLICE
-            self._new.discard(number)
-            if self._filled >= 1:
-                await self._send()
-            while account.feed.sequence > account.sequence:
-                await self._add_news(number, account)
+            try:
+                await self._add_account(number, account)
+            except ForbiddenError as error:
+                if self._accounts.get(number) is account:
+                    self._refuse(number, account.trader, error)
+                    await self._end(number)
         if self._response.parts:
             await self._send()
+
+    async def _add_account(self, number: int, account: AccountReports) -> None:
+        account.require_grant()
+        if number in self._new and account.is_known:
+            account.stand(self._new_part(number))
+            self._filled += 1 / UPDATES_PER_SLICE
+        self._new.discard(number)
+        if self._filled >= 1:
+            await self._send()
+        while account.feed.sequence > account.sequence:
+            await self._add_news(number, account)
 
     async def _add_news(self, number: int, account: AccountReports) -> None:
         is_packed = account.takes_packed and account.feed.sequence - account.sequence >= _LEAST_PACKED

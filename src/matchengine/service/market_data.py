@@ -88,10 +88,10 @@ class MarketDataService(MarketDataServicer):
         if request.order_id:
             order = engine.order_by_id(request.order_id)
         else:
-            require_account(self._node, request.account)
+            require_account(self._node, request.account, request.trader)
             order = engine.order(request.account, request.cl_ord_id)
         if order is not None:
-            require_order(self._node, order.order_id, order.account)
+            require_order(self._node, order.order_id, order.account, request.trader)
             return wire_order(engine, order, index)
         return await self._ended(request, engine, index)
 
@@ -110,7 +110,7 @@ class MarketDataService(MarketDataServicer):
         if last is None:
             return pb.OrderResponse(index=index, known_since=history.since)
         report = Translator(self._node).report(last)
-        require_order(self._node, report.order_id, report.account)
+        require_order(self._node, report.order_id, report.account, request.trader)
         if last[1] in (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED):
             # The order lives on under another name, which a client that repeats a command must not take for unknown.
             report.ord_status = _REPLACED
@@ -133,7 +133,7 @@ class MarketDataService(MarketDataServicer):
     async def OpenOrders(self, request: pb.OpenOrdersRequest) -> pb.OpenOrdersResponse:
         """An account's open orders."""
         await self._node.read_index()
-        require_account(self._node, request.account)
+        require_account(self._node, request.account, request.trader)
         engine = engine_of(self._node)
 
         def look() -> tuple[list[OpenOrder], int]:
@@ -142,6 +142,8 @@ class MarketDataService(MarketDataServicer):
             return page, engine.account_sequence(request.account)
 
         index, (found, sequence) = await self._node.examine(look)
+        # The log has gone on meanwhile, perhaps with a revocation.
+        require_account(self._node, request.account, request.trader)
         return pb.OpenOrdersResponse(
             orders=[wire_order(engine, order, index) for order in found[:MAX_ORDERS]],
             more=len(found) > MAX_ORDERS,
@@ -193,7 +195,7 @@ class MarketDataService(MarketDataServicer):
     async def Account(self, request: pb.AccountRequest) -> pb.AccountResponse:
         """Limits and positions."""
         index = await self._node.read_index()
-        require_account(self._node, request.account)
+        require_account(self._node, request.account, request.trader)
         response = wire_account(engine_of(self._node), request.account)
         response.index = index
         return response

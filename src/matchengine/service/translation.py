@@ -7,6 +7,8 @@ A string that cannot be translated does not fail the call.  Its reason goes into
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from matchengine.answers import Answer, head
@@ -14,6 +16,7 @@ from matchengine.edge.request_errors import InvalidArgumentError
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
 from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
 from matchengine.exchange.gateway_sessions import pack_ordered_changes
+from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, pack_traders
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import (
     ANSWER_HEADER,
@@ -77,8 +80,12 @@ class Translator:
             changes = ordered_changes(commands, records)
             kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
         # Some commands consist of two records.
-        check_size("commands", BATCH_HEADER.size + len(body) + len(rest))
-        return BATCH_HEADER.pack(VERSION, kind, 0, len(body) // COMMAND.size) + body + rest
+        packed = BATCH_HEADER.pack(VERSION, kind, 0, len(body) // COMMAND.size) + body + rest
+        traders = [command.trader for command in commands]
+        if any(traders) and batch.level >= EVERY_ROUTE_LEVEL:
+            packed = pack_traders(_shares(traders, records), packed)
+        check_size("commands", len(packed))
+        return packed
 
     def add_reports(self, response: pb.SubmitResponse, reports: bytes) -> None:
         """Add packed reports, whole ones, to an answer."""
@@ -157,6 +164,12 @@ class _Batch:
         if text and named >= FIRST_TEXT:
             self.texts.append(pack_text(account, text))
         return named
+
+
+def _shares(traders: Sequence[str], records: Sequence[bytes]) -> list[tuple[str, int]]:
+    """Each trader of neighbouring commands, with the number of their records."""
+    runs = groupby(zip(traders, records, strict=True), itemgetter(0))
+    return [(trader, sum(len(each) for _, each in run) // COMMAND.size) for trader, run in runs]
 
 
 def order_name(number: int, text: str, level: int) -> int:
