@@ -40,6 +40,11 @@ class PeerStub:
                 request_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadIndexRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadIndexResponse.FromString,
                 _registered_method=True)
+        self.ReadClock = channel.unary_unary(
+                '/matchengine.v1.Peer/ReadClock',
+                request_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.FromString,
+                _registered_method=True)
 
 
 class PeerServicer:
@@ -53,6 +58,13 @@ class PeerServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadClock(self, request, context):
+        """The node's wall clock, with which the caller compares its own.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_PeerServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -60,6 +72,11 @@ def add_PeerServicer_to_server(servicer, server):
                     servicer.ReadIndex,
                     request_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadIndexRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadIndexResponse.SerializeToString,
+            ),
+            'ReadClock': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadClock,
+                    request_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -90,6 +107,33 @@ class Peer:
             '/matchengine.v1.Peer/ReadIndex',
             matchengine_dot_v1_dot_cluster__pb2.ReadIndexRequest.SerializeToString,
             matchengine_dot_v1_dot_cluster__pb2.ReadIndexResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadClock(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Peer/ReadClock',
+            matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.SerializeToString,
+            matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.FromString,
             options,
             channel_credentials,
             insecure,
