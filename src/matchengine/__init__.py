@@ -40,6 +40,7 @@ from matchengine.errors import (
     StoppedError,
     StorageError,
     UnknownOutcomeError,
+    WrongClusterError,
 )
 from matchengine.levels import Levels
 from matchengine.machine import Machine, query
@@ -49,6 +50,7 @@ from matchengine.replica.snapshot_policy import SnapshotPolicy
 from matchengine.state_machine import Hashable, Interruptible, Leveled, Queryable, StateMachine
 
 if TYPE_CHECKING:
+    from matchengine.client.channel_pool import ClusterIdentity
     from matchengine.client.client import Client, MachineClient
     from matchengine.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
     from matchengine.config import NodeConfig
@@ -67,6 +69,7 @@ __all__ = [
     "BusyError",
     "Client",
     "ClusterError",
+    "ClusterIdentity",
     "CorruptionError",
     "DataDirError",
     "DataDirInUseError",
@@ -107,6 +110,7 @@ __all__ = [
     "StorageError",
     "Timing",
     "UnknownOutcomeError",
+    "WrongClusterError",
     "query",
 ]
 
@@ -117,6 +121,7 @@ _LAZY = {
     **dict.fromkeys(("DAY", "FOK", "GTC", "IOC"), "matchengine.client.exchange"),
     "SELL": "matchengine.client.exchange",
     "Client": "matchengine.client.client",
+    "ClusterIdentity": "matchengine.client.channel_pool",
     "ExchangeClient": "matchengine.client.exchange",
     "ExchangeReader": "matchengine.client.exchange",
     "MachineClient": "matchengine.client.client",

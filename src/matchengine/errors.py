@@ -85,6 +85,24 @@ class SessionRefusedError(MatchEngineError):
     """The cluster does not serve this session; nothing further was executed.  The text says why."""
 
 
+class WrongClusterError(MatchEngineError):
+    """``address`` answers for the cluster ``found``, not for ``expected``; nothing was executed there.
+
+    ``found`` is empty for a cluster without an identity.  Commands that the client's own cluster had not answered may
+    or may not have taken effect, and its positions in feeds mean nothing in the other one.
+    """
+
+    def __init__(self, address: str, expected: str, found: str) -> None:
+        other = f"cluster {found}" if found else "a cluster without an identity"
+        super().__init__(
+            f"{address} answers for {other}, not for cluster {expected}; "
+            "correct the addresses, or start this client again if the cluster was replaced"
+        )
+        self.address = address
+        self.expected = expected
+        self.found = found
+
+
 # --- nodes ---------------------------------------------------------------------------------
 
 

@@ -10,6 +10,8 @@ from typing import Final
 REASON_KEY: Final = "matchengine-reason"
 #: Holds the leader's address when the node knows it.
 LEADER_KEY: Final = "matchengine-leader"
+#: In the metadata of a request: the identity of the cluster for which it is meant.
+CLUSTER_KEY: Final = "matchengine-cluster"
 
 
 class FailureReason(StrEnum):
@@ -25,6 +27,7 @@ class FailureReason(StrEnum):
     NOT_FOUND = "not-found"
     UNSUPPORTED = "unsupported"
     TOO_LARGE = "too-large"
+    WRONG_CLUSTER = "wrong-cluster"
 
 
 _REASONS: Final = {reason.value: reason for reason in FailureReason}
@@ -44,6 +47,11 @@ def read_reason(metadata: Iterable[tuple[str, str | bytes]] | None) -> FailureRe
 def read_leader(metadata: Iterable[tuple[str, str | bytes]] | None) -> str:
     """The leader's address, or ``""`` when the failure names none."""
     return _value(metadata, LEADER_KEY)
+
+
+def read_cluster(metadata: Iterable[tuple[str, str | bytes]] | None) -> str:
+    """The cluster for which a request is meant, or ``""`` when it names none."""
+    return _value(metadata, CLUSTER_KEY)
 
 
 def _value(metadata: Iterable[tuple[str, str | bytes]] | None, wanted: str) -> str:

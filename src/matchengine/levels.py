@@ -25,6 +25,8 @@ GATHERED_COMMANDS: Final = 2
 COMPRESSED_COMMANDS: Final = 3
 #: A command may have an idempotency key.
 KEYED_COMMANDS: Final = 4
+#: The cluster has an identity.
+CLUSTER_IDENTITY: Final = 4
 #: The highest library level that this program can execute.
 NEWEST_LIBRARY_LEVEL: Final = 4
 #: A snapshot has two bytes for a level.

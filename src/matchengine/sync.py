@@ -19,7 +19,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from matchengine.client import client as machine
 from matchengine.client import exchange
-from matchengine.client.channel_pool import TlsPath
+from matchengine.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.errors import RefusedError
 from matchengine.machine import Machine
@@ -255,6 +255,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         max_unread_bytes: int | None = None,
         background: bool = False,
         trader: str = "",
+        cluster: ClusterIdentity | None = None,
     ) -> None:
         reader = exchange.ExchangeReader(
             addresses,
@@ -264,6 +265,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
             max_unread_bytes=max_unread_bytes,
             background=background,
             trader=trader,
+            cluster=cluster,
         )
         super().__init__(reader)
 
@@ -304,9 +306,17 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         window: int = WINDOW,
         tls: TlsPath = "",
         order_entry: bool = False,
+        cluster: ClusterIdentity | None = None,
     ) -> None:
         client = exchange.ExchangeClient(
-            addresses, account=account, name=name, timeout_s=timeout_s, window=window, tls=tls, order_entry=order_entry
+            addresses,
+            account=account,
+            name=name,
+            timeout_s=timeout_s,
+            window=window,
+            tls=tls,
+            order_entry=order_entry,
+            cluster=cluster,
         )
         super().__init__(client)
 

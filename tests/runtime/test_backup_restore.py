@@ -7,7 +7,7 @@ import pytest
 from matchengine.config import NodeConfig
 from matchengine.engines.native.backup_restore import restore_backup
 from matchengine.errors import DataDirError, NewerVersionError
-from matchengine.levels import Levels
+from matchengine.levels import CLUSTER_IDENTITY, Levels
 from matchengine.raft.types import Configuration, Entry, Server
 from matchengine.sessions import (
     SessionMachine,
@@ -18,6 +18,8 @@ from matchengine.sessions import (
 )
 from matchengine.storage.backup_file import BackupHeader, backup_chunks, write_backup
 from matchengine.storage.storage import open_storage
+
+OLD_IDENTITY = 7
 
 
 class Total:
@@ -46,7 +48,11 @@ def backed_up(tmp_path):
 
     def write(level=2, **changes):
         machine = SessionMachine(Total())
-        entries = [raise_levels_envelope(Levels(level, 0)), open_envelope("a", 11), open_envelope("b", 12)]
+        entries = [
+            raise_levels_envelope(Levels(level, 0), OLD_IDENTITY),
+            open_envelope("a", 11),
+            open_envelope("b", 12),
+        ]
         first = 11 if level else 2  # below level 1, the id of a session is the index of its entry
         entries.append(command_envelope(first, 1, 0, b"5"))
         machine.apply([Entry(index, 1, data=data) for index, data in enumerate(entries, 1)])
@@ -85,9 +91,17 @@ def restored(tmp_path):
 def test_the_new_node_is_alone_with_the_state_and_without_sessions(tmp_path, backed_up, level):
     assert restore_backup(backed_up(level), config(tmp_path), SessionMachine(Total())).sessions == 2
     found, machine = restored(tmp_path)
-    assert (machine.inner.total, len(machine), machine.levels) == (5, 0, Levels(level, 0))
+    assert (machine.inner.total, len(machine), machine.levels) == (5, 0, Levels(CLUSTER_IDENTITY, 0))
     assert found.snapshot.configuration == Configuration((Server("c", "127.0.0.1:7"),))
     assert (found.snapshot.index, found.hard_state.term, found.entries) == (4, 3, ())
+
+
+@pytest.mark.parametrize("level", [0, 3, CLUSTER_IDENTITY])
+def test_each_restore_makes_a_cluster_with_an_identity_of_its_own(tmp_path, backed_up, level):
+    path = backed_up(level)
+    done = [restore_backup(path, config(home), SessionMachine(Total())) for home in (tmp_path, tmp_path / "again")]
+    assert restored(tmp_path)[1].cluster_id == done[0].cluster_id
+    assert len({done[0].cluster_id, done[1].cluster_id, f"{OLD_IDENTITY:016x}", ""}) == 4
 
 
 def test_a_client_of_the_old_cluster_is_told_that_its_session_was_closed(tmp_path, backed_up):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import ssl
 from typing import TypeAlias
 
@@ -19,6 +20,21 @@ from matchengine.security.probe import explain_silence
 TlsPath: TypeAlias = str | os.PathLike[str]
 
 
+class ClusterIdentity:
+    """The cluster to which a client keeps: the one with this ``id``, or else the first that answers.
+
+    Clients that get the same object keep to the same cluster.  ``id`` is what ``matchengine cluster status`` shows.  It
+    stays empty for a cluster below library level 4.
+    """
+
+    def __init__(self, id: str = "") -> None:  # noqa: A002 - as that of a node
+        if id and not re.fullmatch("[0-9a-f]{16}", id):
+            raise ValueError(f"id: {id!r} is not the identity of a cluster, 16 hexadecimal digits in lower case")
+        self.id = id
+        #: Whether the cluster has served a call.
+        self.has_answered = False
+
+
 class Channels:
     """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
 
@@ -26,7 +42,15 @@ class Channels:
     For ``max_unread_bytes`` and ``background`` see :func:`matchengine.grpc_endpoints.service_channel`.
     """
 
-    def __init__(self, tls: TlsPath = "", max_unread_bytes: int | None = None, *, background: bool = False) -> None:
+    def __init__(
+        self,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
+        *,
+        background: bool = False,
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        self.cluster = cluster or ClusterIdentity()
         self._background = background
         self._max_unread_bytes = max_unread_bytes
         self._folder = os.fspath(tls)

@@ -13,7 +13,7 @@ from typing import Any, Final, Self, TypeAlias, TypedDict, Unpack
 import grpc
 
 from matchengine import compat
-from matchengine.client.channel_pool import Channels, TlsPath
+from matchengine.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.client.contracts import ATTEMPT_S
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.client.feeds import FeedNodes, SharedReports, report_batches, reports, statuses, trade_batches, trades
@@ -158,11 +158,12 @@ class ExchangeReader:
         max_unread_bytes: int | None = None,
         background: bool = False,
         trader: str = "",
+        cluster: ClusterIdentity | None = None,
     ) -> None:
         self.account = account
         self.trader = trader
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls, max_unread_bytes, background=background)
+        self._channels = Channels(tls, max_unread_bytes, background=background, cluster=cluster)
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
         self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
@@ -462,6 +463,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         tls: TlsPath = "",
         order_entry: bool = False,
         brief: bool = False,
+        cluster: ClusterIdentity | None = None,
     ) -> None:
         new_stream = OrderEntryStream if order_entry else None
         super().__init__(
@@ -473,6 +475,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             tls=tls,
             new_stream=new_stream,
         )
+        self.channels.cluster = cluster or ClusterIdentity()
         self.account = account
         self._is_packed_only = order_entry
         self._gathering = Gathering(self.session)

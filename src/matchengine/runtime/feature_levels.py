@@ -11,9 +11,10 @@ import msgspec
 
 from matchengine.config import NodeConfig
 from matchengine.engine import EngineStatus, Outcome
+from matchengine.engines.cluster_identity import new_identity
 from matchengine.engines.outlasting import outlast
 from matchengine.errors import BusyError, NotLeaderError, RefusedError
-from matchengine.levels import Levels, MemberLevels, agreed_levels
+from matchengine.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
 from matchengine.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.raft.types import Index, Server
 from matchengine.runtime.peer_calls import ask_levels
@@ -26,6 +27,11 @@ logger = logging.getLogger(__name__)
 #: Time limit for a member to report its levels, in seconds.
 ASK_S: Final = 2.0
 _ADDING: Final = (ChangeKind.ADD_VOTER, ChangeKind.ADD_NONVOTER)
+
+
+def _raising(levels: Levels) -> bytes:
+    """The entry that puts ``levels`` in force, with an identity for a cluster that gets one by them."""
+    return raise_levels_envelope(levels, new_identity() if levels.library >= CLUSTER_IDENTITY else 0)
 
 
 class Upgrade(msgspec.Struct, frozen=True):
@@ -130,7 +136,7 @@ class FeatureLevels:
         have joined meanwhile.
         """
         if self._begin_at is not None and self.must_begin:
-            self._beginning = self._node.propose_envelope(raise_levels_envelope(self._begin_at))
+            self._beginning = self._node.propose_envelope(_raising(self._begin_at))
             self._beginning.add_done_callback(self._tell_begun)
 
     def _tell_begun(self, raising: asyncio.Future[Outcome]) -> None:
@@ -161,7 +167,7 @@ class FeatureLevels:
             if (now.term, now.configuration_index) != (before.term, before.configuration_index):
                 raise BusyError("the membership changed during the check of the feature levels; try again")
             # An operator who gives up does not take the entry back, and a node that joins has to execute its level.
-            outcome = await outlast(self._node.propose_envelope(raise_levels_envelope(target)))
+            outcome = await outlast(self._node.propose_envelope(_raising(target)))
             text = "feature level %(level)s is in force since index %(index)d; it was %(before)s"
             logger.info(text, {"level": target, "index": outcome.index, "before": active})
             return Upgrade(active, self._require_active(), outcome.index, members)

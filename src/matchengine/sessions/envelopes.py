@@ -23,7 +23,8 @@ From library level 4 on, a command of any kind may have an idempotency key; see 
 
 RAISE_LEVELS is the only envelope of version 2, so that a program from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
-are never lowered; the answer's payload has both as they are afterwards (see :data:`LEVELS`).
+are never lowered; the answer's payload has both as they are afterwards (see :data:`LEVELS`).  From library level 4 on,
+its ``session`` is a random number, which becomes the identity of a cluster that has none.
 """
 
 from __future__ import annotations
@@ -193,9 +194,9 @@ def end_named_envelope(client_name: str) -> bytes:
     return ENVELOPE.pack(VERSION, EnvelopeKind.END_SESSIONS, 0, 0, 0, 0) + client_name.encode()
 
 
-def raise_levels_envelope(levels: Levels) -> bytes:
+def raise_levels_envelope(levels: Levels, identity: int = 0) -> bytes:
     """The entry that raises the cluster's feature levels; every member must be able to execute them."""
-    return ENVELOPE.pack(LEVELS_VERSION, EnvelopeKind.RAISE_LEVELS, 0, 0, levels.library, levels.machine)
+    return ENVELOPE.pack(LEVELS_VERSION, EnvelopeKind.RAISE_LEVELS, 0, identity, levels.library, levels.machine)
 
 
 def decode_answer(answer: Answer) -> SessionAnswer:

@@ -12,6 +12,7 @@ import msgspec
 from matchengine.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
 from matchengine.errors import NewerVersionError
 from matchengine.levels import (
+    CLUSTER_IDENTITY,
     COMPRESSED_COMMANDS,
     GATHERED_COMMANDS,
     KEYED_COMMANDS,
@@ -82,6 +83,9 @@ class SessionMachine:
         self.levels = Levels()
         #: The highest levels that this program can execute.
         self.newest_levels = newest_levels(inner)
+        self._identity = 0
+        #: Called when the cluster has got its identity, on the thread that applies or restores.
+        self.on_identity: Callable[[], object] = lambda: None
 
     def _new_table(self, library_level: int) -> SessionTable:
         if library_level < SESSION_RULES:
@@ -97,6 +101,11 @@ class SessionMachine:
     def time(self) -> int:
         """The greatest stamp of all entries, in nanoseconds since the epoch: equal on all replicas, and never falls."""
         return self._table.now
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster, as users see it; empty below library level 4."""
+        return f"{self._identity:016x}" if self._identity else ""
 
     def has_idle_sessions(self, idle_ns: int, now_ns: int) -> bool:
         """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``, so that an EXPIRE entry is due."""
@@ -192,7 +201,7 @@ class SessionMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
-        return snapshot_chunks(self._table, self._first_answers, self.levels, self.inner.snapshot())
+        return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, self.inner.snapshot())
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.state_machine.Copying`."""
@@ -209,6 +218,15 @@ class SessionMachine:
         self._table = table
         self._first_answers = first_answers
         self.levels = levels
+        self._identify(reader.identity)
+
+    def renew_identity(self, index: int, identity: int) -> None:
+        """Make this the state of another cluster, and raise the library level as far as an identity needs it.
+
+        Like :meth:`end_sessions`, this is not a command.
+        """
+        self._identity = 0
+        self._put_in_force(Levels(CLUSTER_IDENTITY, 0), index, identity)
 
     def end_sessions(self, index: int) -> int:
         """Close all sessions as of the entry with this index; returns how many.
@@ -231,7 +249,7 @@ class SessionMachine:
                 f"entry {entry.index}: session envelope version {version} is above {LEVELS_VERSION}"
             )
         if version == LEVELS_VERSION:
-            return self._raise_levels(entry.index, kind, sequence, acknowledged)
+            return self._raise_levels(entry.index, kind, Levels(sequence, acknowledged), session_id)
         if version == 0 or reserved:
             return encode_answer(SessionStatus.MALFORMED)
         if kind == EnvelopeKind.COMMAND:
@@ -256,18 +274,27 @@ class SessionMachine:
             return _bounded(self._table, kind, sequence, payload, index)
         return encode_answer(SessionStatus.MALFORMED)
 
-    def _raise_levels(self, index: int, kind: int, library: int, machine: int) -> Answer:
-        if kind != EnvelopeKind.RAISE_LEVELS or max(library, machine) > MAX_LEVEL:
+    def _raise_levels(self, index: int, kind: int, asked: Levels, identity: int) -> Answer:
+        if kind != EnvelopeKind.RAISE_LEVELS or max(asked.library, asked.machine) > MAX_LEVEL:
             return encode_answer(SessionStatus.MALFORMED)
-        asked = Levels(library, machine)
         self._require_executable(asked, f"entry {index}")
-        if self.levels.library < SESSION_RULES <= library:
+        self._put_in_force(asked, index, identity)
+        return encode_answer(SessionStatus.OK, index, LEVELS.pack(self.levels.library, self.levels.machine))
+
+    def _put_in_force(self, levels: Levels, index: int, identity: int) -> None:
+        if self.levels.library < SESSION_RULES <= levels.library:
             # The open sessions stay, under the new rules from this entry on.
             bounded = BoundedTable(self._limits or LIMITS[SESSION_RULES])
             bounded.adopt(self._table, index)
             self._table = bounded
-        self.levels = Levels(max(library, self.levels.library), max(machine, self.levels.machine))
-        return encode_answer(SessionStatus.OK, index, LEVELS.pack(self.levels.library, self.levels.machine))
+        self.levels = self.levels.joined(levels)
+        if self.levels.library >= CLUSTER_IDENTITY and not self._identity:
+            self._identify(identity)
+
+    def _identify(self, identity: int) -> None:
+        self._identity = identity
+        if identity:
+            self.on_identity()
 
     def _require_executable(self, levels: Levels, what: str) -> None:
         if not self.newest_levels.covers(levels):

@@ -12,7 +12,7 @@ import msgspec
 
 from matchengine.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.chunk_reader import ChunkReader
-from matchengine.levels import KEYED_COMMANDS, Levels
+from matchengine.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, Levels
 from matchengine.sessions.bounded import BoundedTable, Ending
 from matchengine.sessions.envelopes import ANSWER, LEVELS, MAX_SESSION_ID
 from matchengine.sessions.keyed import FirstAnswer, FirstAnswers
@@ -58,10 +58,12 @@ class _BoundedRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def snapshot_chunks(
-    table: SessionTable, first_answers: FirstAnswers, levels: Levels, inner: Iterator[bytes]
+    table: SessionTable, first_answers: FirstAnswers, levels: Levels, identity: int, inner: Iterator[bytes]
 ) -> Iterator[bytes]:
     """The chunks of a snapshot of ``table`` and ``first_answers`` as they are now, and of the inner machine."""
     head = _head(table.now, levels)
+    if levels.library >= CLUSTER_IDENTITY:
+        head += _U64.pack(identity)
     if levels.library >= KEYED_COMMANDS:
         head += _U64.pack(first_answers.forgotten_ns)
     endings = list(table.endings.values()) if isinstance(table, BoundedTable) else []
@@ -74,6 +76,10 @@ class SessionSnapshotReader:
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self._reader = ChunkReader(chunks, "snapshot")
         self._now, self.levels = _read_head(self._reader)
+        #: That of the cluster; 0 if it has none.
+        self.identity = 0
+        if self.levels.library >= CLUSTER_IDENTITY:
+            (self.identity,) = _U64.unpack(self._reader.take(_U64.size))
 
     @contextmanager
     def read_into(self, table: SessionTable, first_answers: FirstAnswers) -> Generator[Iterator[bytes]]:

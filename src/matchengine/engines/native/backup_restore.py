@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from matchengine.config import NodeConfig
+from matchengine.engines.cluster_identity import new_identity
 from matchengine.errors import DataDirError
 from matchengine.raft.types import Configuration, HardState, Server, SnapshotMeta
 from matchengine.replica.applier import write_snapshot
@@ -19,10 +20,11 @@ _CONFIGURATION_INDEX = 1
 
 
 class RestoredBackup(msgspec.Struct, frozen=True):
-    """What was restored, and how many sessions were closed."""
+    """What was restored, how many sessions were closed, and the identity of the new cluster."""
 
     header: BackupHeader
     sessions: int
+    cluster_id: str
 
 
 def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> RestoredBackup:
@@ -40,6 +42,7 @@ def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> R
     found = machine.state_hash().hex()
     if found != header.state_hash:
         raise ValueError(f"{path}: the state has the hash {found}, not {header.state_hash}; use another backup")
+    machine.renew_identity(header.index, new_identity())
     ended = machine.end_sessions(header.index)
     storage = open_storage(Path(config.data_dir), config.id)
     try:
@@ -49,7 +52,7 @@ def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> R
         write_snapshot(storage.snapshots, meta, machine.snapshot())
     finally:
         storage.close()
-    return RestoredBackup(header, ended)
+    return RestoredBackup(header, ended, machine.cluster_id)
 
 
 def _require_new(storage: Storage, config: NodeConfig) -> None:
