@@ -15,4 +15,4 @@ myst_heading_anchors = 5
 autodoc_member_order = "bysource"
 autodoc_typehints = "description"
 autodoc_typehints_description_target = "documented"
-autodoc_default_options = {"inherited-members": "BaseException,Enum,Protocol,Struct,int,str,tuple"}
+autodoc_default_options = {"inherited-members": "BaseException,Enum,OldNodeMembers,Protocol,Struct,int,str,tuple"}

@@ -7,9 +7,11 @@ module, so it reaches the others by name only, and not before an old spelling is
 
 from __future__ import annotations
 
+import contextlib
+import inspect
 import sys
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec
@@ -21,20 +23,35 @@ import msgspec
 F = TypeVar("F", bound=Callable[..., Any])
 
 #: Old places and their successors: ``module``, with all of its names, or ``module:name``, which takes precedence.
-#: A module that is gone needs no file.  One that stays but has lost names or submodules needs :func:`moved_from`.
+#: A module that is gone needs no file.  One that stays but has lost names or submodules calls :func:`keep_moved`.
+#: The warning recommends the successor, or what follows it after ``; ``.
 MOVED: Final = {
     "matchengine.client:NoLeaderError": "matchengine:NoLeaderError",
     "matchengine.client:SessionExpiredError": "matchengine:SessionExpiredError",
     "matchengine.client:SessionRefusedError": "matchengine:SessionRefusedError",
     "matchengine.client.calls:may_retry": "matchengine.client:may_retry",
+    "matchengine.client.errors": "matchengine",
+    "matchengine.client.session:Client": "matchengine:Client",
+    "matchengine.exchange.state_machine": "matchengine.exchange_machine",
+    "matchengine.library:Node": "matchengine:Node",
+    "matchengine.node.engine": "matchengine.engine",
+    "matchengine.node.policy:SnapshotPolicy": "matchengine:SnapshotPolicy",
     "matchengine.raft.config": "matchengine.raft.settings",
+    "matchengine.raft.config:FAST": "matchengine:FAST",
+    "matchengine.raft.config:HASHICORP": "matchengine:HASHICORP",
+    "matchengine.raft.config:Timing": "matchengine:Timing",
+    "matchengine.runtime.config": "matchengine.config",
+    "matchengine.runtime.config:NodeConfig": "matchengine:NodeConfig",
+    "matchengine.runtime.node:Node": "matchengine:RaftNode",
+    "matchengine.runtime.node:Services": "matchengine.runtime.raft_node:AddServices",
+    "matchengine.service.reads:reach_read_index": "matchengine.compat:reach_read_index; node.read_index()",
 }
 
 #: Flags that are gone, by command: each stands for this value of another option.
 FLAGS: Final = {"submit": {"ioc": ("tif", "ioc")}}
 
 
-def warn(old: str, new: str) -> None:
+def _warn(old: str, new: str) -> None:
     """Warn at the nearest line that is not ours; Python shows that in a main program and in tests."""
     frame: FrameType | None = sys._getframe()  # noqa: SLF001 - documented, in spite of its name
     level = 1
@@ -54,23 +71,24 @@ def _find(place: str) -> Any:
 # --- modules and names ---------------------------------------------------------------------
 
 
-def moved_from(module: str) -> Callable[[str], Any]:
-    """The ``__getattr__`` of a module that has lost names or submodules."""
-    return partial(_moved_name, module)
+def keep_moved(module: str) -> None:
+    """Let ``module`` hand out the names and submodules that it has lost."""
+    vars(sys.modules[module])["__getattr__"] = partial(_moved_name, module)
 
 
 def _moved_name(module: str, name: str) -> Any:
-    old, successor = f"{module}:{name}", MOVED.get(module)
     if name == "__path__" and _has_moved(f"{module}."):
         return []  # Python looks for submodules in packages only
-    if old in MOVED:
-        new = MOVED[old]
-    elif successor and not name.startswith("__") and hasattr(_find(successor), name):
-        new = f"{successor}:{name}"
-    else:
+    if name == "__all__" and module in MOVED:
+        return [each for each in dir(_find(MOVED[module])) if not each.startswith("_")]
+    new = MOVED.get(f"{module}:{name}")
+    if not new and module in MOVED and not name.startswith("__") and hasattr(_find(MOVED[module]), name):
+        new = f"{MOVED[module]}:{name}"
+    if not new:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    warn(f"{module}.{name}", new.replace(":", "."))
-    return _find(new)
+    place, _, advice = new.partition("; ")
+    _warn(f"{module}.{name}", advice or place.replace(":", "."))
+    return _find(place)
 
 
 def _has_moved(*prefixes: str) -> bool:
@@ -102,7 +120,95 @@ class MovedModules:
     @staticmethod
     def exec_module(module: ModuleType) -> None:
         """See :class:`importlib.abc.Loader`."""
-        vars(module)["__getattr__"] = moved_from(module.__name__)
+        keep_moved(module.__name__)
+
+
+async def reach_read_index(node: Any) -> Any:
+    """A function that has become a method."""
+    return await node.read_index()
+
+
+# --- members -------------------------------------------------------------------------------
+
+
+class OldNodeMembers:
+    """What :class:`matchengine.Node` had as a subclass of :class:`matchengine.RaftNode`."""
+
+    _raft: Any
+
+    def _old(self, member: str, new: str) -> Any:
+        _warn(f"Node.{member}", new)
+        return getattr(self._raft, member)
+
+    def propose(self, data: bytes, extensions: bytes = b"") -> Any:
+        """Execute one command; the future gets its index and result, or an error as that of RaftNode."""
+        _warn("Node.propose", "Node.client()")
+        return self._in_turn(partial(_execute_once, self._raft, data, extensions))
+
+    async def barrier(self) -> Any:
+        """Wait until everything proposed before has been applied here; returns the index."""
+        return await self._in_turn(self._old("barrier", "Node.read_index"))
+
+    def _in_turn(self, work: Callable[[], Awaitable[Any]]) -> Any:
+        """A task for ``work``, which begins when those before it have ended."""
+        asyncio = _find("asyncio")
+        turn = vars(self).setdefault("_turn", asyncio.Lock())
+
+        async def wait_and_work() -> Any:
+            async with turn:
+                return await work()
+
+        return asyncio.create_task(wait_and_work())
+
+    async def change_membership(self, change: Any) -> Any:
+        """See RaftNode."""
+        return await self._old("change_membership", "Node.add_voter, add_nonvoter, demote or remove")(change)
+
+    async def confirm_read_index(self) -> Any:
+        """See RaftNode."""
+        return await self._old("confirm_read_index", "Node.read_index")()
+
+    async def wait_applied(self, index: int) -> Any:
+        """See RaftNode."""
+        return await self._old("wait_applied", "Node.read_index")(index)
+
+    async def shutdown(self, linger_s: float) -> None:
+        """See RaftNode."""
+        await self._old("shutdown", "Node.stop")(linger_s)
+
+    def stopped(self, error: Exception) -> None:
+        """See RaftNode."""
+        self._old("stopped", "Node.stop")(error)
+
+    def soft_state_changed(self, state: Any) -> None:
+        """See RaftNode."""
+        self._old("soft_state_changed", "Node.on_leadership")(state)
+
+    @property
+    def machine_is_readable(self) -> Any:
+        """See RaftNode."""
+        return self._old("machine_is_readable", "Node.read_index")
+
+
+async def _execute_once(node: Any, command: bytes, extensions: bytes) -> Any:
+    """The machine of a Node sees only the commands of sessions, so this one gets a session of its own."""
+    library, sessions = _find("matchengine"), _find("matchengine.sessions")
+
+    async def ask(envelope: bytes, extensions: bytes = b"") -> Any:
+        answer = sessions.decode_answer((await node.propose_envelope(envelope, extensions)).result)
+        if answer.status is not sessions.SESSION_OK:
+            raise library.RefusedError(f"propose: the cluster refuses the session: {answer.status.name}")
+        return answer
+
+    session = (
+        await ask(sessions.open_envelope("propose", _find("matchengine.service.sessions").draw_session_id()))
+    ).value
+    try:
+        answer = await ask(sessions.command_envelope(session, 1, 0, command), extensions)
+    finally:
+        with contextlib.suppress(library.MatchEngineError):  # then it expires
+            await ask(sessions.close_envelope(session))
+    return _find("matchengine.engine:Outcome")(answer.value, _find("matchengine.answers:whole")(answer.payload))
 
 
 # --- arguments, flags and keys -------------------------------------------------------------
@@ -112,17 +218,24 @@ def order_terms(terms: Mapping[str, Any]) -> Any:
     """The terms of ``ExchangeClient.new_order``, with a time in force in the place of ``ioc``."""
     if "ioc" not in terms:
         return terms
-    warn("ioc=", "time_in_force=IOC")
+    _warn("ioc=", "time_in_force=IOC")
     others = {name: value for name, value in terms.items() if name != "ioc"}
     return {**others, "time_in_force": _find("matchengine:IOC")} if terms["ioc"] else others
 
 
+def workload_command(workload: Any) -> Callable[..., bytes]:
+    """The method ``command`` of a simulator's workload, which takes ``known`` even if it was written without."""
+    command: Callable[..., bytes] = workload.command
+    try:
+        inspect.signature(command).bind("chance", "client", "number", "known")
+    except TypeError:
+        _warn(f"{type(workload).__name__}.command(chance, client, number)", "command(chance, client, number, known)")
+        return lambda chance, client, number, _known: command(chance, client, number)
+    return command
+
+
 def old_flags(command: F) -> F:
     """``command`` with its :data:`FLAGS`, which its help does not show."""
-    import inspect  # noqa: PLC0415 - the core has no other use for these
-
-    from cyclopts import Parameter  # noqa: PLC0415
-
     flags, signature = FLAGS[command.__name__], inspect.signature(command)
 
     @wraps(command)
@@ -136,7 +249,7 @@ def old_flags(command: F) -> F:
                 warnings.warn_explicit(text, DeprecationWarning, "<command line>", 1, module="__main__")
         return command(*arguments, **options)
 
-    hidden = Annotated[bool, Parameter(negative="", show=False)]
+    hidden = Annotated[bool, _find("cyclopts:Parameter")(negative="", show=False)]
     added = [
         inspect.Parameter(flag, inspect.Parameter.KEYWORD_ONLY, default=False, annotation=hidden) for flag in flags
     ]

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar, cast, overload
 
+from matchengine import compat
 from matchengine.client.client import Client, MachineClient
 from matchengine.client.session import TIMEOUT_S
 from matchengine.config import NodeConfig
@@ -21,13 +22,15 @@ from matchengine.service import machine_services, serve
 from matchengine.sessions import SessionMachine
 from matchengine.state_machine import StateMachine, require_machine
 
+compat.keep_moved(__name__)
+
 C = TypeVar("C")
 R = TypeVar("R")
 T = TypeVar("T")
 M_co = TypeVar("M_co", bound=StateMachine, covariant=True)
 
 
-class Node(Generic[M_co]):
+class Node(compat.OldNodeMembers, Generic[M_co]):
     """One server of a cluster that replicates ``machine``; an async context manager, or :meth:`start` and :meth:`stop`.
 
     Commands come from clients only (:meth:`client`, :class:`matchengine.Client`), each in a session, so that each takes

@@ -152,12 +152,11 @@ def test_members_are_added_demoted_and_removed_and_leadership_moves(play):
     play(scenario, "abc")
 
 
-def test_the_machine_is_the_one_that_was_passed_in_and_has_no_way_around_sessions(play):
+def test_the_machine_is_the_one_that_was_passed_in(play):
     async def scenario(cluster):
         machine = Words()
         async with cluster.make("a", machine) as node:
             assert node.machine is machine
-            assert not hasattr(node, "propose")
             async with node.client() as client:
                 assert await client.apply("x") == 1
                 with pytest.raises(RejectedError, match="a word has letters"):

@@ -10,4 +10,4 @@ from matchengine.client.grpc_calls import may_retry
 from matchengine.client.targets import channel_target, leader_options
 
 __all__ = ["Client", "MachineClient", "channel_target", "leader_options", "may_retry"]
-__getattr__ = compat.moved_from(__name__)
+compat.keep_moved(__name__)

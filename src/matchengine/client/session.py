@@ -15,6 +15,7 @@ from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar
 
 import grpc
 
+from matchengine import compat
 from matchengine.bundles import BundledStream, BundleError
 from matchengine.client.channel_pool import Channels, TlsPath
 from matchengine.client.command_queue import LoneCommand, MovedError
@@ -25,6 +26,8 @@ from matchengine.client.leader_finder import no_leader, parse_addresses
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, StoppedError, UnknownOutcomeError
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+
+compat.keep_moved(__name__)
 
 C = TypeVar("C")
 A = TypeVar("A")

@@ -147,7 +147,7 @@ class SimulatedClient:
         if len(self.queue) >= self._window or self._session.is_alone:
             return
         self.submitted += 1
-        command = self.context.workload.command(self._chance, self.number, self.submitted, self._known)
+        command = self.context.command(self._chance, self.number, self.submitted, self._known)
         self._observer.issued(self, command)
         ticket = Ticket(self.submitted, command, self.context.timeline.now)
         if self.queue.session_id and not self.queue and self._chance.happens(_ALONE):

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Final
 
+from matchengine import compat
 from matchengine.edge.command_gatherer import GATHERING, GatheringLimits
 from matchengine.edge.grouping import GroupingLimits
 from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
@@ -63,6 +64,7 @@ class Context:
     ) -> None:
         self.seed = seed
         self.workload = workload
+        self.command = compat.workload_command(workload)
         self.timeline = Timeline()
         self.trace = Trace(on=traced)
         self.counts: Counter[str] = Counter()

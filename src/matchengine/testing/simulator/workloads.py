@@ -38,7 +38,7 @@ class Workload(Protocol):
         """A new machine in its first state."""
         ...
 
-    def command(self, chance: Chance, client: int, number: int, known: Any) -> bytes:
+    def command(self, chance: Chance, client: int, number: int, known: Any = None) -> bytes:
         """The command with this number, from 1, of the client with this number, from 1.
 
         ``known`` is what the client has read last, or None.
@@ -81,7 +81,7 @@ class ExchangeWorkload:
         """An exchange without instruments: the operator lists them."""
         return RecordedExchange()
 
-    def command(self, chance: Chance, client: int, number: int, known: BookView | None) -> bytes:
+    def command(self, chance: Chance, client: int, number: int, known: BookView | None = None) -> bytes:
         """A batch of commands, mostly few, or what an operator does."""
         instruments = (
             _FIRST
