@@ -23,8 +23,6 @@ MAX_BODY_BYTES: Final = 16_384
 #: Tag and value.
 Fields: TypeAlias = Iterable[tuple[int, str | int]]
 
-#: Before the length.
-_START: Final = f"8={BEGIN}\x019="
 _BEGINNING: Final = b"8=FIX"
 _HEAD: Final = re.compile(rb"8=([^\x01]{1,16})\x019=([0-9]{1,6})\x01")
 #: No correct head is longer than this.
@@ -151,9 +149,9 @@ def pack(fields: Fields) -> str:
     return "".join([f"{tag}={value}\x01" for tag, value in fields])
 
 
-def frame(kind: str, fields: str) -> bytes:
+def frame(kind: str, fields: str, begin: str = BEGIN) -> bytes:
     """The message of a type with packed fields; what is not in Latin-1 becomes a question mark."""
-    data = f"{_START}{len(kind) + len(fields) + 4}\x0135={kind}\x01{fields}".encode("latin-1", "replace")
+    data = f"8={begin}\x019={len(kind) + len(fields) + 4}\x0135={kind}\x01{fields}".encode("latin-1", "replace")
     return data + _end_of(data)
 
 

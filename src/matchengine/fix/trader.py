@@ -187,6 +187,7 @@ class FixTrader:
             next_out=session.next_out + _RESERVE * session.is_connected,
             answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
             reported=read.reported,
+            began=self._stored.began,
         )
 
     async def keep(self) -> None:
