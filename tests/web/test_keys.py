@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import json
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -115,3 +116,28 @@ def test_the_file_keeps_its_owner(tmp_path, monkeypatch):
     monkeypatch.setattr("os.fchown", lambda _handle, user, _group: owners.append(user))
     remove_key(path, key.key)
     assert owners == [path.stat().st_uid]
+
+
+FIRST_FORMAT = '[{"key": "k", "secret": "s", "account": 7}]'
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_file_without_a_version_opens_and_gets_one_with_the_next_change(tmp_path, encoding):
+    path = tmp_path / "keys"
+    path.touch(0o600)
+    path.write_text(FIRST_FORMAT, encoding)
+    (old,) = read_keys(path)
+    assert (old.key, old.secret, old.account, old.trader) == ("k", "s", 7, "")
+    assert path.read_text(encoding) == FIRST_FORMAT
+    new = issue_key(path, 8, "alice")
+    assert json.loads(path.read_bytes())["version"] == 2
+    assert (read_keys(path), new.trader) == ([old, new], "alice")
+
+
+def test_a_file_of_a_newer_version_is_refused_and_not_replaced(tmp_path):
+    path, newer = tmp_path / "keys", '{"version": 3, "keys": {"k": "in another form"}}'
+    path.touch(0o600)
+    path.write_text(newer)
+    with pytest.raises(RefusedError, match="keys: format version 3 is newer than 2"):
+        issue_key(path, 7)
+    assert path.read_text() == newer

@@ -34,7 +34,7 @@ class Revocation(msgspec.Struct):
 
 
 class GrantChanges:
-    """Grants each account to its trader, and revokes one after the other; ``tls`` is the operator's certificate.
+    """Grants the accounts, and revokes that of one trader after the other; ``tls`` is the operator's certificate.
 
     Without certificates, everybody may act for all accounts, and nothing changes.
     """
@@ -62,11 +62,12 @@ class GrantChanges:
         self._reserved.discard(account)
 
     async def grant_all(self) -> None:
-        """Grant each account, before anybody trades; raises NoLeaderError."""
+        """Grant the accounts, before anybody trades; raises NoLeaderError."""
         if self._tls:
             async with self._client() as client:
+                # The accounts of the others as well: the sums need both sides of each trade in the answers.
                 for account in self._accounts:
-                    await client.grant(trader_name(account), [(account, account)])
+                    await client.grant(trader_name(account), [(each, each) for each in self._accounts])
 
     async def run(self) -> None:
         """Revoke one account after the other, until cancelled."""

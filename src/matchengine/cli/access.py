@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from typing import Annotated
 
 from cyclopts import App
 from rich.table import Table
 
-from matchengine.cli.exits import Exit
+from matchengine.cli.exits import Exit, complain
+from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
 from matchengine.cli.show import console, to_json
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
-from matchengine.printable import json_line
+from matchengine.errors import RefusedError
+from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, AccountRange
+from matchengine.printable import json_line, printable
+from matchengine.security.identity import AccessRole, Identity
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.web.keys import issue_key, remove_key
+from matchengine.web.keys import issue_key, read_keys, remove_key
 
 app = App(
     name="access",
@@ -40,14 +44,24 @@ def grant(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRESS
 
     """
     ranges = _ranges(accounts)
-    return _change(addresses, tls, lambda client: client.grant(trader, ranges))
+    _change(addresses, tls, lambda client: client.grant(trader, ranges))
+    return Exit.OK
 
 
 @app.command
-def revoke(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:
-    """Take accounts from a trader.
+def revoke(
+    trader: str,
+    /,
+    *accounts: str,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    keys: WebKeys = DEFAULT_WEB_KEYS,
+) -> int:
+    """Take accounts from a trader, also in the gateways.
 
     Example: `matchengine access revoke alice 100-149`, or `matchengine access revoke alice all`
+
+    Web keys that were made for the trader stop working for these accounts. Keys without a trader go on, and are named.
 
     Its open orders stay; `matchengine cancel-all --account ACCOUNT` cancels them. With `--after 0` this revokes a
     cancellation that the trader has asked for, which would otherwise cancel the orders of the next trader.
@@ -61,16 +75,23 @@ def revoke(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRES
 
     """
     ranges = _ranges(accounts)
-    return _change(addresses, tls, lambda client: client.revoke(trader, ranges))
+    _change(addresses, tls, lambda client: client.revoke(trader, ranges))
+    _name_keys_without_trader(keys, ranges)
+    return Exit.OK
 
 
 @app.command
 def key(
-    account: Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")], /, *, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False
+    account: Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")],
+    /,
+    *,
+    trader: str = "",
+    keys: WebKeys = DEFAULT_WEB_KEYS,
+    json: Json = False,
 ) -> int:
     """Make a key with which a web client trades for an account, and print it with its secret.
 
-    Example: `matchengine access key 7`
+    Example: `matchengine access key 7 --trader alice`
 
     A running `matchengine web` with the same file accepts it at once.
 
@@ -78,13 +99,35 @@ def key(
     ----------
     account
         Its number.
+    trader
+        The key works only while the account is granted to this trader. Without one, it works until `revoke-key`.
 
     """
-    issued = issue_key(keys, account)
+    if trader:
+        Identity(AccessRole.TRADER, trader)  # no account could be granted to another name
+    issued = issue_key(keys, account, trader)
     if json:
-        print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret}))
+        print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret, "trader": trader}))
     else:
         print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}\nfile     {keys.absolute()}")
+    return Exit.OK
+
+
+@app.command(name="keys")
+def list_keys(*, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False) -> int:
+    """Show the keys of web clients with their accounts and traders, without their secrets.
+
+    Example: `matchengine access keys`
+    """
+    found = read_keys(keys)
+    if json:
+        rows = [{"account": each.account, "apiKey": each.key, "trader": each.trader} for each in found]
+        print(json_line({"keys": rows}))
+        return Exit.OK
+    # Not a table, which would cut the keys to fit the terminal.
+    for each in found:
+        owner = f"trader {each.trader}" if each.trader else "no trader"
+        print(printable(f"{each.key}  account {each.account}, {owner}"))
     return Exit.OK
 
 
@@ -134,13 +177,37 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
     return Exit.OK
 
 
-def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitable[None]]) -> int:
-    async def send() -> None:
+def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitable[None]]) -> None:
+    """Change grants, and tell if they do not hold on every route of this cluster."""
+
+    async def send() -> int:
         async with ExchangeClient(addresses, tls=tls, name="access") as client:
             await change(client)
+        status = await at_leader(addresses, tls, lambda admin, leader: admin.status(leader))
+        return status.active_levels.machine
 
-    run(send())
-    return Exit.OK
+    if run(send()) < EVERY_ROUTE_LEVEL:
+        complain(
+            f"below machine level {EVERY_ROUTE_LEVEL}, clients of gateways are not held to grants, and answers have "
+            "the reports of other accounts; `matchengine cluster upgrade` raises the level"
+        )
+    elif not tls:
+        complain("this cluster has no certificates, so grants hold only for web keys that were made for a trader")
+
+
+def _name_keys_without_trader(path: Path, revoked: Sequence[AccountRange]) -> None:
+    """Tell which keys go on trading for revoked accounts: the trader may be the one who has them."""
+    try:
+        found = read_keys(path)
+    except (OSError, RefusedError) as error:
+        complain(f"the accounts are revoked, but keys without a trader could not be looked for: {error}")
+        return
+    for each in found:
+        if not each.trader and any(first <= each.account <= last for first, last in revoked):
+            complain(
+                f"a key of account {each.account} has no trader, and still works; "
+                f"`matchengine access revoke-key {each.key}` ends it"
+            )
 
 
 def _text(accounts: pb.AccountRange) -> str:

@@ -1,4 +1,4 @@
-"""The gateway's keys: a file with an account and a secret for each.
+"""The gateway's keys: a file with an account and a secret for each, and the trader for whom it was made.
 
 The secrets are in it as they are, because a signature cannot be checked without them.  Only the owner may read it.
 """
@@ -13,13 +13,28 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
 from matchengine.errors import RefusedError
+from matchengine.user_files import decode_text
 from matchengine.web.signatures import ApiKey
 
 logger = logging.getLogger(__name__)
+
+#: Of the file's format.  A file of version 1 is a bare list of keys, none of which has a trader.
+_VERSION: Final = 2
+
+
+class _Head(msgspec.Struct):
+    """What a file of any later version has."""
+
+    version: int
+
+
+class _Content(_Head):
+    keys: list[ApiKey]
 
 
 class KeyFile:
@@ -62,16 +77,22 @@ def read_keys(path: Path) -> list[ApiKey]:
         with path.open("rb") as file:
             if os.fstat(file.fileno()).st_mode & 0o077:
                 raise RefusedError(f"{path}: others may read the secrets; run chmod 600 {path}")
-            return msgspec.json.decode(file.read(), type=list[ApiKey])
+            text = decode_text(file.read())
+        found = msgspec.json.decode(text, type=list[ApiKey] | _Head)
+        if isinstance(found, _Head) and found.version > _VERSION:
+            raise RefusedError(
+                f"{path}: format version {found.version} is newer than {_VERSION}; use the program that wrote it"
+            )
+        return msgspec.json.decode(text, type=_Content).keys if isinstance(found, _Head) else list(found)
     except FileNotFoundError:
         return []
-    except msgspec.DecodeError as error:
+    except (ValueError, msgspec.DecodeError) as error:
         raise RefusedError(f"{path}: this is not a file of keys: {error}") from None
 
 
-def issue_key(path: Path, account: int) -> ApiKey:
-    """Add a new key for ``account`` to the file."""
-    key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account)
+def issue_key(path: Path, account: int, trader: str = "") -> ApiKey:
+    """Add a new key for ``account`` to the file; one for a ``trader`` works while the account is granted to it."""
+    key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account, trader)
     path = path.resolve()  # not to replace a link
     path.parent.mkdir(parents=True, exist_ok=True)
     with _locked(path.parent):
@@ -111,7 +132,7 @@ def _replace(path: Path, keys: list[ApiKey]) -> None:
             # A gateway could not read a file of root's, and would keep the old keys.
             with suppress(FileNotFoundError):
                 os.fchown(handle, path.stat().st_uid, -1)
-            file.write(msgspec.json.format(msgspec.json.encode(keys)) + b"\n")
+            file.write(msgspec.json.format(msgspec.json.encode(_Content(_VERSION, keys))) + b"\n")
             file.flush()
             os.fsync(file.fileno())
         os.replace(name, path)
