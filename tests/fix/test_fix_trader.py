@@ -42,7 +42,7 @@ def trader(log):
     """ALICE has logged on with number 5, and has been asked for number 4."""
     session = FixSession("X", "ALICE", DICTIONARY, next_in=5, next_out=70, answered=4)
     trader = FixTrader(
-        session, None, SimpleNamespace(account=1), None, log, log.stored, 3, lambda: None, SessionSettings(1)
+        session, None, SimpleNamespace(account=1, trader=""), None, log, log.stored, 3, lambda: None, SessionSettings(1)
     )
     asyncio.run(trader.store(reserves=True))
     say(trader, "A", 5, (98, 0), (108, 30))

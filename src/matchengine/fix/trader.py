@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.client.feeds import SharedReports
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.types import Reason
 from matchengine.fix import reports
 from matchengine.fix.client_connection import ClientConnection
@@ -45,8 +46,8 @@ _RECALLED: Final = 1_000
 OUTLIVED_S: Final = 10.0
 #: How long a rejection waits for the reports before it.
 _ORDERLY_S: Final = 5.0
-#: The reason for which the exchange rejects the commands of a gateway that has lost the session.
-_LOST: Final = Reason.ACCOUNT_NOT_GRANTED.name
+#: Why the exchange rejects the commands of a revoked trader, and those of a gateway that has lost the session.
+_NOT_GRANTED: Final = Reason.ACCOUNT_NOT_GRANTED.name
 
 
 class _Progress(NamedTuple):
@@ -277,8 +278,9 @@ class FixTrader:
 
     async def _caught_up(self) -> None:
         """Return when the client has been told what was executed before this call."""
-        last = await self._reader.last_report()
-        with suppress(TimeoutError):
+        # A trader whose account was revoked hears no more reports, but has to hear that its orders are rejected.
+        with suppress(TimeoutError, ForbiddenError):
+            last = await self._reader.last_report()
             async with asyncio.timeout(_ORDERLY_S):
                 while self.session.is_connected and self._last_report < last:
                     self._has_followed.clear()
@@ -331,9 +333,11 @@ class FixTrader:
         numbering, numbers = self.session.numbering, self._numbers()
         commands[0].session.CopyFrom(numbers)
         commands[0].session_commands = len(commands)
+        for command in commands:
+            command.trader = self._reader.trader
         self._reserved = min(self._reserved, numbers.next_out)
         answer = await self._exchange.send(commands)
-        if any(report.reason == _LOST for report in answer):
+        if any(report.reason == _NOT_GRANTED for report in answer) and not await self._log.store(numbers):
             raise SessionLostError
         self._note_stored(numbers, numbering)
         return answer
