@@ -134,13 +134,11 @@ async def reach_read_index(node: Any) -> Any:
 class OldNodeMembers:
     """What :class:`matchengine.Node` had as a subclass of :class:`matchengine.RaftNode`."""
 
-    _raft: Any
-
-    def _old(self, member: str, new: str) -> Any:
+    def _old(self: Any, member: str, new: str) -> Any:
         _warn(f"Node.{member}", new)
         return getattr(self._raft, member)
 
-    def propose(self, data: bytes, extensions: bytes = b"") -> Any:
+    def propose(self: Any, data: bytes, extensions: bytes = b"") -> Any:
         """Execute one command; the future gets its index and result, or an error as that of RaftNode."""
         _warn("Node.propose", "Node.client()")
         return self._in_turn(partial(_execute_once, self._raft, data, extensions))
