@@ -13,7 +13,8 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, to_json
-from matchengine.client.exchange import ExchangeClient, ExchangeReader, RuleArguments
+from matchengine.client.arguments import RuleArguments
+from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 
 _SECOND_NS: Final = 10**9

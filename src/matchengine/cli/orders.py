@@ -23,6 +23,7 @@ from matchengine.cli.options import (
 )
 from matchengine.cli.order_client import OrderClient
 from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
+from matchengine.client.arguments import OrderTerms
 from matchengine.client.exchange import (
     BUY,
     DAY,
@@ -32,7 +33,6 @@ from matchengine.client.exchange import (
     SELL,
     ExchangeClient,
     ExchangeReader,
-    OrderTerms,
 )
 from matchengine.client.rejections import RejectionFacts, explain_rejection
 from matchengine.errors import RefusedError
