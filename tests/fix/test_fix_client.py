@@ -29,6 +29,8 @@ class Exchange:
     async def claim(self, _name):
         return self.session
 
+    read = claim
+
     async def store(self, session):
         self.session = session
         return True
@@ -106,7 +108,7 @@ class Gateway:
 
     def log_on(self, link, logon):
         async def run():
-            link.begin(self.client, await self.client.prepare(logon))
+            link.begin(self.client, await self.client.prepare(logon, link))
 
         self.client.start(run())
 

@@ -43,7 +43,7 @@ class FixGateway(ChildProcess):
     def stop(self):
         """End the process as an operator would."""
         os.kill(self.pid, signal.SIGTERM)
-        assert self._process.wait(60) == 130, self.last_words()
+        assert self._process.wait(60) == 0, self.last_words()
 
 
 def run(tmp_path, nodes, scenario, gateways=1):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 from collections.abc import Sequence
 from typing import Annotated, Final, Literal
@@ -15,7 +16,8 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.config import check_address, is_loopback
 from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.fix.gateway import FixGateway, GatewayConfig
-from matchengine.fix.settings import SessionSettings
+from matchengine.fix.settings import MAX_ACCOUNT, SessionSettings
+from matchengine.fix.settings_file import read_sessions
 
 #: New objects between two collections.  With Python's 700, the messages under way are visited again and again.
 _GC_THRESHOLD: Final = 50_000
@@ -23,7 +25,8 @@ _GC_THRESHOLD: Final = 50_000
 
 def fix(
     *,
-    session: Annotated[Sequence[str], Parameter(negative="")],
+    session: Annotated[Sequence[str], Parameter(negative="")] = (),
+    config: str = "",
     listen: str = "127.0.0.1:9878",
     comp_id: str = "MATCHENGINE",
     addresses: Addresses = DEFAULT_ADDRESSES,
@@ -37,13 +40,15 @@ def fix(
 
     Example: `matchengine fix --session ALICE=1 --session BOB=2`
 
-    Any number of gateways can run at the same time, and a client can log on at each of them. docs/fix.md lists the
-    messages, and says what survives a crash.
+    Any number of gateways can run at the same time, and a client can log on at each of them. A gateway waits for its
+    cluster. docs/fix.md lists the settings of sessions, and says what survives a crash.
 
     Parameters
     ----------
     session
         A client that may log on, and the account for which it trades: its SenderCompID, `=` and the account's number.
+    config
+        A TOML file with a table such as `[sessions.ALICE]` for each client: its account, password, schedule and more.
     listen
         host:port for the clients.
     comp_id
@@ -61,15 +66,7 @@ def fix(
     """
     log_to_stderr(log_level)
     check_address("--listen", listen)
-    accounts = dict(_parse(text) for text in session)
-    if len(accounts) < len(session):
-        raise ValueError("--session: a client is there twice")
-    for client in accounts:
-        if not is_session_name(f"{comp_id}/{client}"):
-            raise ValueError(
-                f"--session {client}: with --comp-id {comp_id} it has more than {MAX_NAME_BYTES - 1} characters, "
-                "or some that are not printable ASCII"
-            )
+    sessions = _sessions(session, config, comp_id)
     if not (client_tls or insecure or is_loopback(listen)):
         raise ValueError(
             f"--listen {listen}: without --client-tls, anyone who can reach it can trade; --insecure accepts this"
@@ -77,7 +74,8 @@ def fix(
     if until_eof:
         stop_at_eof()
     gc.set_threshold(_GC_THRESHOLD)
-    run(_serve(GatewayConfig(listen, comp_id, accounts, addresses, tls, client_tls)))
+    with contextlib.suppress(KeyboardInterrupt):
+        run(_serve(GatewayConfig(listen, comp_id, sessions, addresses, tls, client_tls)))
     return Exit.OK
 
 
@@ -85,10 +83,29 @@ async def _serve(config: GatewayConfig) -> None:
     await FixGateway(config).run()
 
 
+def _sessions(options: Sequence[str], config: str, comp_id: str) -> dict[str, SessionSettings]:
+    """The sessions of the file and of the options, by the CompIDs of their clients."""
+    given = [(f"{config}: sessions.", *each) for each in read_sessions(config).items()] if config else []
+    given += [("--session ", *_parse(text)) for text in options]
+    sessions: dict[str, SessionSettings] = {}
+    for place, client, settings in given:
+        if client in sessions:
+            raise ValueError(f"{place}{client}: this client is there twice")
+        if not (client and is_session_name(f"{comp_id}/{client}")):
+            raise ValueError(
+                f"{place}{client}: with --comp-id {comp_id} it has more than {MAX_NAME_BYTES - 1} characters, "
+                "none, or some that are not printable ASCII"
+            )
+        sessions[client] = settings
+    if not sessions:
+        raise ValueError("there is no client; give --session ALICE=1 or --config FILE")
+    return sessions
+
+
 def _parse(text: str) -> tuple[str, SessionSettings]:
     comp_id, _, account = text.rpartition("=")
     if not (comp_id and comp_id.isascii() and comp_id.isprintable() and account.isascii() and account.isdigit()):
         raise ValueError(f"--session {text!r} is not a SenderCompID, = and the number of an account, such as ALICE=1")
-    if int(account) >= 2**32:
-        raise ValueError(f"--session {text!r}: the account is above {2**32 - 1}")
+    if int(account) > MAX_ACCOUNT:
+        raise ValueError(f"--session {text!r}: the account is above {MAX_ACCOUNT}")
     return comp_id, SessionSettings(int(account))

@@ -10,6 +10,7 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.fix.session_log import MUST_RESET
 from matchengine.v1 import exchange_pb2 as pb
 
 app = App(name="fix-session", help="List and forget the sessions of FIX clients.", result_action="return_value")
@@ -29,7 +30,8 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
         return Exit.OK
     table = Table("session", *(Column(name.replace("_", " "), justify="right") for name in _NUMBERS))
     for session in found.sessions:
-        table.add_row(session.name, *(str(getattr(session, name)) for name in _NUMBERS))
+        numbers = [getattr(session, name) for name in _NUMBERS]
+        table.add_row(session.name, *("must reset" if number == MUST_RESET else str(number) for number in numbers))
     console().print(table)
     return Exit.OK
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from matchengine.fix.codec import BEGIN, Decoder, Message
+from matchengine.fix.codec import Decoder, Message
 from matchengine.fix.fix_session import LOGON, SECOND, FixSession
 from matchengine.fix.shapes import ShapeReader
 
@@ -39,6 +39,11 @@ class FixConnection:
         return self._waiting[0]
 
     @property
+    def has_more(self) -> bool:
+        """Whether messages wait behind the Logon."""
+        return len(self._waiting) > 1
+
+    @property
     def reason(self) -> str:
         """Why the connection has to be closed, or ``""``."""
         if self.session is None or self.session.is_connected:
@@ -60,7 +65,7 @@ class FixConnection:
 
     def _meet(self, logon: Message) -> None:
         comp_id = logon.get(49)
-        if logon.type != LOGON or logon.begin != BEGIN or self.decoder.garbled:
+        if logon.type != LOGON or self.decoder.garbled:
             self._refusal = "no Logon"
         elif comp_id in self._clients:
             self.comp_id = comp_id
@@ -78,7 +83,7 @@ class FixConnection:
             self.decoder.read = ShapeReader(session.dictionary).read
             return self._process(session, others, now)
         else:
-            self._refusal = session.reason
+            self._refusal = f"{session.peer_id}: {session.reason}"
         return []
 
     def _process(self, session: FixSession, messages: Iterable[Message], now: int) -> list[Message]:

@@ -8,6 +8,11 @@ from typing import Protocol
 class ClientConnection(Protocol):
     """Carries messages to the client, and tells how many it has read."""
 
+    @property
+    def is_open(self) -> bool:
+        """Whether neither side has ended the connection."""
+        ...
+
     def write(self, data: bytes) -> None:
         """Send bytes; a client that does not read them is disconnected."""
         ...

@@ -5,13 +5,14 @@ before it have been sent again.  One that comes too late is ignored if its sende
 two sides disagree about the numbers, and the connection ends.  Messages of the application and Rejects are sent again;
 all others are replaced by a gap fill.  A ResendRequest and a Logout are answered whatever their number is, because each
 side may have to ask for something before it can deliver what the other has asked for.  A session that another process
-has begun also asks for messages that were processed there, because their answers may be lost.
+has begun also asks for messages that were processed there, because their answers may be lost.  No change of the numbers
+lets a message pass in silence: one that cannot be executed safely is answered without that.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -36,6 +37,7 @@ SEQUENCE_RESET: Final = "4"
 LOGOUT: Final = "5"
 LOGON: Final = "A"
 BUSINESS_REJECT: Final = "j"
+_MASS_CANCEL: Final = "q"
 _SESSION_TYPES: Final = frozenset([HEARTBEAT, TEST_REQUEST, RESEND_REQUEST, REJECT, SEQUENCE_RESET, LOGOUT, LOGON])
 _ALWAYS_ANSWERED: Final = frozenset([LOGOUT, RESEND_REQUEST])
 #: All message types of FIX 4.4.
@@ -92,7 +94,7 @@ class FixSession:
     Times are in nanoseconds since the epoch.  ``output`` collects the bytes to send on the present connection; the
     owner takes them.  ``numbering`` counts how often the numbers have begun again.  The answers to the other side's
     messages from ``answered`` up to ``next_in`` may be lost: when they are sent again, the application gets them with
-    ``is_known``.
+    ``is_known``.  So it gets those that were first sent before ``since``, and so belong to an earlier numbering.
     """
 
     def __init__(
@@ -104,6 +106,7 @@ class FixSession:
         next_in: int = 1,
         next_out: int = 1,
         answered: int | None = None,
+        since: int = 0,
     ) -> None:
         self.own_id = own_id
         self.peer_id = peer_id
@@ -128,6 +131,11 @@ class FixSession:
         self._ids = f"49={own_id}\x0156={peer_id}\x01"
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
+        self._since = since
+        #: Whether the messages from ``_answered`` on may never have been processed; see :meth:`doubt`.
+        self._is_in_doubt = False
+        #: The number that was expected when the connection began; 0 if the other side cannot have begun again unseen.
+        self._first_in = 0
         self._sent: deque[_SentRow] = deque()
         self._kept = self._kept_bytes = 0
         self._heartbeat = 0
@@ -136,6 +144,8 @@ class FixSession:
         self._tested = 0
         #: When a Logout was sent that has no answer yet, or 0.
         self._left = 0
+        #: Whether messages still count after that Logout.
+        self._is_orderly = False
         #: Messages that came too early; None for those that were answered at once.
         self._early: dict[int, Message | None] = {}
         self._asked = 0
@@ -145,16 +155,35 @@ class FixSession:
         """The number of the first message whose answer may be lost, or is still to come from the application."""
         return self._answered if self._answered < self._known else self.next_in
 
+    @property
+    def has_gap(self) -> bool:
+        """Whether the other side has yet to send messages again."""
+        return bool(self._early)
+
+    def unread(self) -> Iterator[tuple[str, str]]:
+        """The types and bodies of the kept messages of which the other side has not said that it has read them."""
+        for row in self._sent:
+            if row.first + row.count > self.read:
+                yield from (
+                    (row.kind, body) for body in msgspec.msgpack.decode(row.bodies)[max(0, self.read - row.first) :]
+                )
+
+    def doubt(self) -> None:
+        """Ask for all of the other side's messages so far, and only answer them: some may never have come."""
+        self._is_in_doubt = True
+        self._answered, self._known = 1, max(self._known, self._first_in)
+        self._first_in = 0
+
     # --- the life of a connection ------------------------------------------------------------
 
     def log_on(self, logon: Message, now: int) -> bool:
-        """Begin a connection with its first message; False if it must be closed without an answer."""
-        problem = self.dictionary.check(logon) or self._header_problem(logon, now)
-        if problem is not None or logon.get(98) != "0" or int(logon.get(108)) < 0:
-            self.reason = f"invalid Logon: {_text_of(problem) if problem else 'EncryptMethod or HeartBtInt'}"
+        """Begin a connection with its first message; False, with ``reason``, if that is not valid."""
+        self.reason = logon_fault(logon, self.dictionary, now) or (
+            "" if (logon.get(49), logon.get(56)) == (self.peer_id, self.own_id) else REASONS[COMP_ID]
+        )
+        if self.reason:
             return False
         self.is_connected = True
-        self.reason = ""
         self.output.clear()
         self._early.clear()
         self._heard = now
@@ -167,6 +196,7 @@ class FixSession:
     def _answer_logon(self, logon: Message, now: int) -> None:
         number = int(logon.get(34))
         resets = logon.get(141) == "Y"
+        skipped = self._take_early(max(self._early, default=0) + 1) if resets else []
         if resets:
             # The other side has read what was before when it has read anything that follows.
             self.forgotten = int(self.last_kept >= self.read)
@@ -174,7 +204,6 @@ class FixSession:
             self.read, self.last_kept = 1, 0
             self._sent.clear()
             self._kept = self._kept_bytes = 0
-            self._early.clear()
             self.numbering += 1
         if number < self.next_in:
             self._end_too_low(number, now)
@@ -189,6 +218,10 @@ class FixSession:
         self._heartbeat = int(logon.get(108)) * SECOND
         answer = [(98, "0"), (108, logon.get(108))]
         self.send(LOGON, [*answer, (141, "Y")] if resets else answer, now)
+        self._reject_skipped(skipped, now)
+        self._first_in = self.next_in if own > 1 else 0
+        if expected == 1 and self._first_in:
+            self.doubt()
         # A side that has named the number which it expects sends no ResendRequest.  All that it has not read is still
         # kept: otherwise the gateway has begun this session anew from the log.
         if expected < own:
@@ -208,12 +241,15 @@ class FixSession:
             self.is_connected = False
             self.reason = reason
 
-    def log_out(self, text: str, now: int) -> None:
-        """Ask the other side to end the connection; it ends without an answer, too."""
+    def log_out(self, text: str, now: int, *, is_orderly: bool = False) -> None:
+        """Ask the other side to end the connection; it ends without an answer, too.
+
+        If that ``is_orderly``, messages count until then: the numbers may begin again before they are sent again.
+        """
         if self.is_connected and not self._left:
             self.reason = text
             self.send(LOGOUT, [(58, text)] if text else [], now)
-            self._left = now
+            self._left, self._is_orderly = now, is_orderly
 
     def tick(self, now: int, *, is_reading: bool = True) -> None:
         """Send what is due; call this about once a second.
@@ -340,7 +376,7 @@ class FixSession:
             self.log_out("MsgSeqNum(34) is missing or not a number", now)
             return []
         # After a Logout of this side, the others are not counted: they will be sent again.
-        if self._left and kind not in _ALWAYS_ANSWERED:
+        if self._left and not self._is_orderly and kind not in _ALWAYS_ANSWERED:
             return []
         number = int(text)
         is_reset = kind in _SESSION_TYPES and _is_reset(message)
@@ -367,20 +403,37 @@ class FixSession:
             self._answer(message, number, now)
             return []
         message.numbering = self.numbering
-        return self._pass_on(message, now)
+        is_earlier = (
+            self._since and message.is_correct and message.get(43) == "Y" and parse_time(message.get(122)) < self._since
+        )
+        return self._pass_on_doubtful(message, now) if is_earlier else self._pass_on(message, now)
 
     def _take_again(self, message: Message, number: int, now: int) -> list[Message]:
         """Take a message that was processed before; the application gets it if the answer may be lost."""
         if not self._answered <= number < self._known:
             return []
+        if self._is_in_doubt and self._answered == 1 < number:
+            return []  # it answers an earlier request, and comes once more
         if message.type == SEQUENCE_RESET:
             self._answered = max(number + 1, int(message.get(36)))
             # The gap may go on where nothing was processed yet.
-            self._skip_to(max(self.next_in, self._answered))
+            self._skip_to(max(self.next_in, self._answered), now)
             return []
         self._answered = number + 1
+        if message.type in _SESSION_TYPES:
+            return []
         message.is_known = True
-        return [] if message.type in _SESSION_TYPES else self._pass_on(message, now)
+        return self._pass_on_doubtful(message, now) if self._is_in_doubt else self._pass_on(message, now)
+
+    def _pass_on_doubtful(self, message: Message, now: int) -> list[Message]:
+        """Have a message answered, but not executed, of which it is not known whether it has been."""
+        # The status of an order tells what has become of a request for it.  Nothing tells that of a mass cancellation.
+        if message.type == _MASS_CANCEL:
+            text = "this was sent before the numbers of the session were agreed, and may not have been executed"
+            self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
+            return []
+        message.is_known = True
+        return self._pass_on(message, now)
 
     def _answer(self, message: Message, number: int, now: int) -> None:
         """Act on a correct message of the session layer."""
@@ -419,6 +472,10 @@ class FixSession:
         first = max(1, int(message.get(7)))
         self._send_again(first, min(last, newest) if last else newest, now)
         self.lacks_some = self.lacks_some or max(first, self.read) <= self.forgotten
+        if first == 1 and self._first_in:
+            # A side that lacks even the first Logon has begun again, and its numbers are not too low only by chance.
+            self.doubt()
+            self._ask(now, 1)
         if number > self.next_in:
             self._wait_for_earlier(number, None, now)
 
@@ -429,12 +486,23 @@ class FixSession:
         if new < least:
             self.reject(message, Problem(WRONG_VALUE), now)
             return
-        self._skip_to(new)
+        self._skip_to(new, now)
 
-    def _skip_to(self, number: int) -> None:
+    def _skip_to(self, number: int, now: int) -> None:
         """Expect this number next."""
         self.next_in = number
-        self._early = {early: waiting for early, waiting in self._early.items() if early >= number}
+        self._reject_skipped(self._take_early(number), now)
+
+    def _take_early(self, end: int) -> list[Message]:
+        """Remove the messages below the number ``end`` that wait; returns those for the application."""
+        taken = [self._early.pop(number) for number in sorted(self._early) if number < end]
+        return [message for message in taken if message is not None and message.type not in _SESSION_TYPES]
+
+    def _reject_skipped(self, messages: Sequence[Message], now: int) -> None:
+        for message in messages:
+            if message.type in self.dictionary:
+                text = "a reset of the numbers has skipped this message, and it was not executed"
+                self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
 
     def _answer_logout(self, _message: Message, _number: int, now: int) -> None:
         # If both sides have sent one at the same time, the other one may not have read the last messages.
@@ -463,8 +531,7 @@ class FixSession:
         self.send(RESEND_REQUEST, [(7, first), (16, 0)], now)
 
     def _end_too_low(self, number: int, now: int) -> None:
-        text = f"MsgSeqNum too low, expecting {self.next_in} but received {number}"
-        self.log_out(text, now)
+        self.log_out(too_low(self.next_in, number), now)
         self.is_connected = False
 
     def _problem(self, message: Message, now: int) -> Problem | None:
@@ -483,6 +550,27 @@ class FixSession:
         if abs(now - time) > _ACCURACY or (values.get(43) == "Y" and parse_time(values[122]) > time):
             return Problem(SENDING_TIME)
         return None
+
+
+def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
+    """What is wrong with a Logon whatever its session is, or ``""``."""
+    if logon.begin != BEGIN:
+        return f"BeginString(8) {logon.begin} is not supported; use {BEGIN}"
+    problem = dictionary.check(logon)
+    if problem is not None:
+        return f"invalid Logon: {_text_of(problem)}, tag {problem.tag}"
+    if abs(now - parse_time(logon.get(52))) > _ACCURACY:
+        return f"SendingTime(52) {logon.get(52)} is more than {_ACCURACY // SECOND} s from {format_time(now)}, UTC"
+    if logon.get(98) != "0":
+        return f"EncryptMethod(98) {logon.get(98)} is not 0"
+    if int(logon.get(108)) < 0:
+        return f"HeartBtInt(108) {logon.get(108)} is below 0"
+    return f"MsgSeqNum(34) {logon.get(34)} is below 1" if int(logon.get(34)) < 1 else ""
+
+
+def too_low(expected: int, number: int) -> str:
+    """FIX's words for a number that has been used before."""
+    return f"MsgSeqNum too low, expecting {expected} but received {number}"
 
 
 def business_reject(message: Message, reason: int, text: str) -> list[tuple[int, str | int]]:

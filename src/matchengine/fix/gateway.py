@@ -15,12 +15,14 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
 
 from matchengine.bind_errors import bind_failure
+from matchengine.client.channel_pool import ClusterIdentity
 from matchengine.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.client.feeds import SharedReports
-from matchengine.errors import RefusedError
+from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError
 from matchengine.fix.codec import Message
 from matchengine.fix.fix_client import FixClient
 from matchengine.fix.link import FixLink
+from matchengine.fix.logon import LogonRefusedError, logout_for
 from matchengine.fix.session_log import SessionLog
 from matchengine.fix.settings import SessionSettings
 from matchengine.security.contexts import server_contexts
@@ -30,6 +32,8 @@ from matchengine.security.handshakes import Handshakes
 logger = logging.getLogger(__name__)
 
 _TICK_S: Final = 1.0
+#: Between two attempts to connect with the cluster.
+_PAUSE_S: Final = 1.0
 #: How long clients have to answer a Logout when the gateway stops, and the exchange to store their numbers.
 _GOODBYE_S: Final = 3.0
 #: How long commands wait for the exchange.  A command that was given up could still be executed.
@@ -53,7 +57,7 @@ class GatewayConfig(NamedTuple):
 
 
 class FixGateway:
-    """Serves the sessions of ``config`` until :meth:`run` is cancelled, or the cluster ends its session."""
+    """Serves the sessions of ``config`` until :meth:`run` is cancelled."""
 
     def __init__(self, config: GatewayConfig) -> None:
         self._config = config
@@ -61,14 +65,35 @@ class FixGateway:
         if config.client_tls:
             contexts = server_contexts(TlsFolder(config.client_tls))
             self._make_link = Handshakes(contexts, self._make_link, self._free_links)
+        self._cluster = ClusterIdentity()
         self._tasks = asyncio.TaskGroup()
+        self._is_serving = False
         self.clients: dict[str, FixClient] = {}
         self._links: set[FixLink] = set()
         #: Clients with something to send.
         self._changed: dict[FixClient, None] = {}
 
     async def run(self) -> None:
-        """Connect with the cluster, then serve clients.  Raises RefusedError below machine level 4."""
+        """Serve clients whenever there is a cluster.
+
+        Raises RefusedError if its feature level is too low, and WrongClusterError if another one takes its place.
+        """
+        task = asyncio.current_task()
+        assert task is not None
+        while True:
+            try:
+                await self._connect_and_serve()
+            except (NoLeaderError, SessionExpiredError, UnknownOutcomeError) as error:
+                if task.cancelling():
+                    raise asyncio.CancelledError from error  # a task group raises its error instead
+                logger.warning("waiting for the cluster: %(error)s", {"error": error})
+            await asyncio.sleep(_PAUSE_S)
+
+    async def _connect_and_serve(self) -> None:
+        """Begin with nothing but what is in the log, as a new process does."""
+        config = self._config
+        self._tasks = asyncio.TaskGroup()
+        logger.info("waiting for the cluster at %(nodes)s", {"nodes": config.nodes})
         try:
             async with contextlib.AsyncExitStack() as stack:
                 exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
@@ -77,53 +102,62 @@ class FixGateway:
                 all_reports = (await stack.enter_async_context(self._reader(1, None))).shared_reports(
                     lambda: exchange.session.leader
                 )
-                for comp_id, settings in self._config.sessions.items():
+                for comp_id, settings in config.sessions.items():
                     reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
                     self.clients[comp_id] = FixClient(
-                        self._config.comp_id,
-                        comp_id,
-                        settings,
-                        exchange,
-                        reader,
-                        all_reports,
-                        log,
-                        self._tasks,
-                        self.changed,
+                        config.comp_id, comp_id, settings, exchange, reader, all_reports, log, self._tasks, self.changed
                     )
                 await self._serve(log, all_reports)
         except BaseExceptionGroup as group:
             # The first error has ended the other tasks.
-            raise group.exceptions[0] from None
+            error = group.exceptions[0]
+            for client in self.clients.values():
+                client.dismiss(f"the gateway has lost the exchange: {error}")
+            raise error from None
+        finally:
+            for link in [link for link in self._links if link.is_open]:
+                link.abort()
 
     def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
-        nodes, tls = self._config.nodes, self._config.tls
-        return ExchangeReader(nodes, account=account, timeout_s=_PATIENCE_S, tls=tls, max_unread_bytes=max_unread_bytes)
+        return ExchangeReader(
+            self._config.nodes,
+            account=account,
+            timeout_s=_PATIENCE_S,
+            tls=self._config.tls,
+            max_unread_bytes=max_unread_bytes,
+            cluster=self._cluster,
+        )
 
     @contextlib.asynccontextmanager
     async def _exchange(self) -> AsyncIterator[ExchangeClient]:
-        async with ExchangeClient(self._config.nodes, name="fix", tls=self._config.tls, brief=True) as exchange:
-            # Only from now on: without a cluster, the start fails soon.
+        nodes, tls = self._config.nodes, self._config.tls
+        async with ExchangeClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
+            # Only from now on: without a cluster, the log says why every few seconds.
             exchange.timeout_s = _PATIENCE_S
             yield exchange
 
     async def _serve(self, log: SessionLog, all_reports: SharedReports) -> None:
         host, _, port = self._config.address.rpartition(":")
         async with self._tasks as tasks:
-            tasks.create_task(log.run())
-            await log.require_level()
-            tasks.create_task(all_reports.run())
-            tasks.create_task(self._tick())
+            working = [tasks.create_task(log.run())]
+            await log.require_level(has_schedules=any(each.schedule for each in self._config.sessions.values()))
+            working += [tasks.create_task(all_reports.run()), tasks.create_task(self._tick())]
+            # Not earlier: a client that cannot connect tries its next gateway.
             try:
                 server = await asyncio.get_running_loop().create_server(self._make_link, host.strip("[]"), int(port))
             except OSError as error:
                 raise RefusedError(bind_failure("--listen", self._config.address)) from error
             where = {"clients": ", ".join(self.clients), "address": self._config.address}
             logger.info("FIX sessions of %(clients)s at %(address)s", where)
+            self._is_serving = True
             try:
                 await asyncio.get_running_loop().create_future()
             finally:
+                self._is_serving = False
                 server.close()
-                await self._say_goodbye()
+                # After an error the tasks are cancelled, and nothing can be stored.
+                if not any(task.done() or task.cancelling() for task in working):
+                    await self._say_goodbye()
 
     async def _say_goodbye(self) -> None:
         """Log out all clients, and store the numbers that their sessions have then."""
@@ -158,13 +192,18 @@ class FixGateway:
     def log_on(self, link: FixLink, logon: Message) -> None:
         """Claim the session of a client whose Logon has come, and then begin it."""
         client = self.clients[logon.get(49)]
-        client.start(self._log_on(link, client, logon))
+        if self._is_serving:
+            client.start(self._log_on(link, client, logon))
+        else:
+            link.abort()
 
     async def _log_on(self, link: FixLink, client: FixClient, logon: Message) -> None:
         try:
-            link.begin(client, await client.prepare(logon))
+            # Nodes without certificates know no grants.
+            link.begin(client, await client.prepare(logon, link, link.trader if self._config.tls else ""))
         except RefusedError as error:
-            link.refuse(f"{client.comp_id}: {error}")
+            refusal = error if isinstance(error, LogonRefusedError) else LogonRefusedError(str(error))
+            link.refuse(f"{client.comp_id}: {error}", logout_for(logon, refusal, time.time_ns()))
         except Exception:
             link.abort()
             raise

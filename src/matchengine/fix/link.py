@@ -60,6 +60,8 @@ class FixLink(asyncio.Protocol):
         self._connection = FixConnection(host.clients, time.time_ns())
         self._client: FixClient | None = None
         self._transport: asyncio.Transport
+        #: The name in the client's certificate if that is a trader's, or "".
+        self.trader = ""
         self._is_paused = False
         self._is_logging_on = False
         #: When the connection began to end, or 0.
@@ -77,6 +79,7 @@ class FixLink(asyncio.Protocol):
             identity = identity_in(certificate)
             if identity is not None and identity.role in (AccessRole.TRADER, AccessRole.ADMIN):
                 self._connection.admit_only(identity.name)
+                self.trader = identity.name if identity.role is AccessRole.TRADER else ""
             else:
                 self._connection.admit_only("")  # no client has this name
         if not self._host.admit(self):
@@ -88,10 +91,13 @@ class FixLink(asyncio.Protocol):
             messages = self._connection.receive(data, time.time_ns())
             if self._client is not None:
                 self._take(self._client, messages)
-            elif self._connection.comp_id and not self._is_logging_on:
-                self._is_logging_on = True
-                self._pause()
-                self._host.log_on(self, self._connection.logon)
+            elif self._connection.comp_id:
+                # Not at once, to notice a client that gives up meanwhile: its Logon is outdated by the next one.
+                if self._is_logging_on or self._connection.has_more:
+                    self._pause()
+                if not self._is_logging_on:
+                    self._is_logging_on = True
+                    self._host.log_on(self, self._connection.logon)
         self._go_on()
 
     def _alone(self) -> AbstractContextManager[None]:
@@ -134,8 +140,9 @@ class FixLink(asyncio.Protocol):
             self._take(client, messages)
         self._go_on()
 
-    def refuse(self, reason: str) -> None:
-        """End the connection of a client that cannot log on."""
+    def refuse(self, reason: str, logout: bytes) -> None:
+        """End the connection of a client that cannot log on, with these last bytes."""
+        self.write(logout)
         self._connection.refuse(reason)
         self._go_on()
 
@@ -153,9 +160,17 @@ class FixLink(asyncio.Protocol):
         """Send what there is, or end a connection that has no session."""
         if self._client is not None:
             self._host.changed(self._client)
-        elif self._connection.reason:
-            logger.info("connection refused: %(reason)s", {"reason": self._connection.reason})
-            self._transport.close()
+        elif self._connection.reason and not self._closed:
+            host, *_ = self._transport.get_extra_info("peername") or ("an unknown address",)
+            logger.info(
+                "connection from %(host)s refused: %(reason)s", {"host": host, "reason": self._connection.reason}
+            )
+            self.close()
+
+    @property
+    def is_open(self) -> bool:
+        """Whether neither side has ended the connection."""
+        return not self._transport.is_closing()
 
     def write(self, data: bytes) -> None:
         """Send bytes; a client that does not read them is disconnected."""

@@ -6,8 +6,12 @@ import asyncio
 from typing import Final
 
 from matchengine.client.exchange import ExchangeClient
+from matchengine.errors import RefusedError
+from matchengine.exchange.gateway_sessions import SCHEDULED_SESSIONS
 from matchengine.v1 import exchange_pb2 as pb
 
+#: In the place of ``next_in``: every number is too low, until the numbers begin again.
+MUST_RESET: Final = 2**63 - 1
 #: Changes of one request; it has to fit a log entry.
 _MOST_TOGETHER: Final = 256
 
@@ -27,10 +31,14 @@ class SessionLog:
         self._waiting: list[tuple[pb.GatewaySessionChange, asyncio.Future[pb.GatewaySession]]] = []
         self._has_waiting = asyncio.Event()
 
-    async def require_level(self) -> None:
-        """Raise RefusedError, in :meth:`run`, if the exchange has no sessions of gateways yet."""
+    async def require_level(self, *, has_schedules: bool) -> None:
+        """Raise RefusedError, in :meth:`run`, if the exchange cannot keep such sessions yet."""
+        await self.store(pb.GatewaySession(name="level", began=int(has_schedules)))
+
+    async def read(self, name: str) -> pb.GatewaySession:
+        """A session as it is, whichever gateway has it."""
         # Without an epoch this changes nothing.
-        await self.store(pb.GatewaySession(name="level"))
+        return await self._change(pb.SESSION_ACTION_STORE, pb.GatewaySession(name=name))
 
     async def claim(self, name: str) -> pb.GatewaySession:
         """Take a session over; the epoch is 0 if the exchange has no room for a new one."""
@@ -38,7 +46,14 @@ class SessionLog:
 
     async def store(self, session: pb.GatewaySession) -> bool:
         """Store the numbers of a session; False if another gateway has it now."""
-        return (await self._change(pb.SESSION_ACTION_STORE, session)).epoch == session.epoch
+        stored = await self._change(pb.SESSION_ACTION_STORE, session)
+        if session.epoch and stored.epoch == session.epoch and stored.began != session.began:
+            # A node of an older program drops the field without a word.
+            raise RefusedError(
+                f"sessions with a schedule need feature level 0.{SCHEDULED_SESSIONS}; upgrade the nodes, and run "
+                "`matchengine cluster upgrade`"
+            )
+        return stored.epoch == session.epoch
 
     async def _change(self, action: pb.SessionAction, session: pb.GatewaySession) -> pb.GatewaySession:
         answered: asyncio.Future[pb.GatewaySession] = asyncio.get_running_loop().create_future()

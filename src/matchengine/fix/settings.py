@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
 from matchengine.exchange.types import SelfTrade
+from matchengine.fix.schedule import Schedule
+
+MAX_ACCOUNT: Final = 2**32 - 1
 
 
 @dataclass(frozen=True)
@@ -21,3 +25,5 @@ class SessionSettings:
     self_trade: SelfTrade = SelfTrade.ALLOWED
     #: A drop copy: the client gets reports and may ask, but cannot send or change orders.
     is_read_only: bool = False
+    #: The numbers begin again in each of its periods.  Without one, the session is always open.
+    schedule: Schedule | None = None
