@@ -42,7 +42,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus web-clients notebook-packages notebook screenshot bench wheel install clean
+.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus web-clients notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -198,6 +198,9 @@ wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with
 			--no-deps --wheel-dir dist .; \
 	done
 	PATH="$(subst $() ,,$(addsuffix :,$(filter /%,$(dir $(PYTHONS)))))$$PATH" $(BIN)/python tests/house/try_packages.py dist/*
+
+lowest: $(COMPILED) ## Run tests with the lowest versions of packages that pyproject.toml allows
+	$(BIN)/python tests/house/try_lowest.py
 
 install: ## Install the commands into PREFIX (default ~/.local)
 	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes a few minutes ..."

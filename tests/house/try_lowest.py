@@ -1,0 +1,53 @@
+"""Run tests with the lowest version of every package that pyproject.toml allows users to have: ``make lowest``."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+VENV = ROOT / "build" / "lowest"
+TOOLS = ("hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist")
+#: Between them, these use every such package as the program does.
+TESTS = (
+    "tests/cli",
+    "tests/data",
+    "tests/docs/test_notebook.py",
+    "tests/examples/test_words.py",
+    "tests/integration/test_node_command.py",
+    "tests/monitoring",
+    "tests/security/test_cert_command.py",
+    "tests/security/test_web_connections.py",
+    "tests/service/test_health_and_reflection.py",
+    "tests/web/test_web_command.py",
+    "tests/web/test_web_gateway.py",
+)
+
+
+def lowest() -> list[str]:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    allowed = {
+        *project["dependencies"],
+        *(each for extra in project["optional-dependencies"].values() for each in extra),
+    }
+    return sorted(each.replace(">=", "==") for each in allowed)
+
+
+def main() -> int:
+    python = VENV / "bin" / "python"
+    subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", VENV], check=True)
+    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", python]
+    environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONDONTWRITEBYTECODE": ""}
+    print("make: installing", *lowest(), flush=True)
+    subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
+    # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
+    options = ["-q", "-n", "3", "-W", "ignore::DeprecationWarning", "--brief"]
+    environment = {name: value for name, value in environment.items() if not name.startswith("MATCHENGINE_REQUIRE")}
+    return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main())
