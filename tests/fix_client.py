@@ -13,9 +13,13 @@ PATIENCE_S = 30
 
 
 class FixClient:
-    """Talks with the gateway at ``address``.  ``messages`` has all that is not of the session layer."""
+    """Talks with the gateway at ``address``.  ``messages`` has all that is not of the session layer.
 
-    def __init__(self, address, comp_id, target="MATCHENGINE"):
+    ``tls`` is an SSLContext with its certificate.
+    """
+
+    def __init__(self, address, comp_id, target="MATCHENGINE", tls=None):
+        self.tls = tls
         self.address = address
         self.header = [(49, comp_id), (56, target)]
         self.next_out = self.next_in = 1
@@ -28,6 +32,8 @@ class FixClient:
         self.disconnect()
         host, _, port = self.address.rpartition(":")
         self._socket = socket.create_connection((host, int(port)), PATIENCE_S)
+        if self.tls is not None:
+            self._socket = self.tls.wrap_socket(self._socket, server_hostname=host)
         self._decoder, self._decoded, self._asked = Decoder(), [], 0
         if (141, "Y") in fields:
             self.next_out = self.next_in = 1

@@ -41,7 +41,7 @@ class Exchange:
     async def executions(self, **_):
         return pb.ExecutionsResponse()
 
-    async def batches(self, _account, after):
+    async def batches(self, _account, after, _trader):
         """As fast as the gateway takes them."""
         while True:
             await asyncio.sleep(0)

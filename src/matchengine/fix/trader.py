@@ -217,8 +217,9 @@ class FixTrader:
 
     async def follow(self, link: ClientConnection) -> None:
         """Send all reports about the account's orders; for as long as the client is here."""
+        account, trader = self._reader.account, self._reader.trader
         while True:
-            async with aclosing(self._all_reports.batches(self._reader.account, self._last_report)) as batches:
+            async with aclosing(self._all_reports.batches(account, self._last_report, trader)) as batches:
                 async for batch in batches:
                     if batch.gap:
                         break
