@@ -37,6 +37,13 @@ def require_package(name):
         pytest.skip(reason)
 
 
+def signed_request(method, path, key, **values):
+    """A function that makes the request for the gateway at an address."""
+    payload = urlencode({**values, "timestamp": time.time_ns() // 1_000_000})
+    rest = f"{path}?{payload}&signature={sign(key.secret, payload)}"
+    return lambda base: urllib.request.Request(base + rest, headers={"X-MBX-APIKEY": key.key}, method=method)
+
+
 class RunningGateway:
     """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
 
@@ -70,9 +77,7 @@ class RunningGateway:
 
     def signed(self, method, path, key, **values):
         """The answer to a signed request."""
-        payload = urlencode({**values, "timestamp": time.time_ns() // 1_000_000})
-        url = f"{self.base}{path}?{payload}&signature={sign(key.secret, payload)}"
-        return self.request(urllib.request.Request(url, headers={"X-MBX-APIKEY": key.key}, method=method))
+        return self.request(signed_request(method, path, key, **values)(self.base))
 
     def request(self, request):
         try:

@@ -2,6 +2,7 @@
 
 import asyncio
 
+from matchengine.client.channel_pool import ClusterIdentity
 from matchengine.client.member_status import ClusterStatus, MemberStatus
 from matchengine.client.server_role import MemberRole
 from matchengine.web import cluster_watch
@@ -17,7 +18,7 @@ def test_a_time_without_a_leader_is_not_counted_for_the_last_one(monkeypatch):
         return found
 
     async def use():
-        watch = cluster_watch.ClusterWatch(["a:1"], "")
+        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
         watch._totals_of = lambda _leader: asyncio.sleep(0)
         while seen:
             await watch._ask(with_hashes=False)

@@ -52,6 +52,8 @@ def test_balances_are_positions():
     ("name", "found"),
     [
         ("acme@depth@100ms", StreamName("acme", Source.BOOK, "depth")),
+        ("A@B@depth20@100ms", StreamName("A@B", Source.BOOK, "depth20")),
+        ("A@B@trade", StreamName("A@B", Source.TRADES, "trade")),
         ("ACME@depth5", StreamName("ACME", Source.BOOK, "depth5")),
         ("acme@kline_1m", StreamName("acme", Source.TRADES, "kline_1m")),
     ],

@@ -34,6 +34,8 @@ class Reader:
 class Gateway:
     """Executes commands, and notes their kinds.  After a command the feed has ``reports``, if there are any."""
 
+    settings = SimpleNamespace(quote="USD")
+
     def __init__(self, answer, reports=()):
         self.sent, self.deadlines, self.orders = [], [], self
         self._answer, self._reports = answer, reports
@@ -43,9 +45,9 @@ class Gateway:
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
 
-    async def send(self, command, deadline_s):
+    async def send(self, batch, deadline_s):
         self.deadlines.append(deadline_s)
-        self.sent.append(command.WhichOneof("command"))
+        self.sent += [command.WhichOneof("command") for command in batch.commands]
         for report in self._reports:
             self.feed.journal.add(report)
             self.feed.advance(9)
@@ -124,10 +126,12 @@ def test_half_a_pair_that_has_traded_is_not_told_as_rejected(monkeypatch):
     async def order(order_id=0, **_name):
         return await Reader().order() if order_id else pb.OrderResponse()
 
-    async def send_together(_commands, _deadline_s):
+    async def send(batch, deadline_s):
+        if len(batch.commands) == 1:
+            return await Gateway.send(gateway, batch, deadline_s)
         return pb.SubmitResponse(reports=[report("0", "10", "0"), pb.Report(exec_type="8", reason="TOO_MANY_ORDERS")])
 
-    gateway.feed.reader.order, gateway.send_together = order, send_together
+    gateway.feed.reader.order, gateway.send = order, send
     parts = {"belowType": "LIMIT_MAKER", "belowPrice": "5", "aboveType": "STOP_LOSS", "aboveStopPrice": "6"}
     with pytest.raises(ApiError, match=r"TOO_MANY_ORDERS\. Order 3 has traded"):
         use(place_pair, gateway, side="BUY", quantity="10", **parts)

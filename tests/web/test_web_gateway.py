@@ -163,13 +163,13 @@ async def trade(cluster):
 
 
 async def lose_the_session(cluster, gateway):
-    """An operator closes the gateway's session, and it opens another one."""
+    """An operator closes the gateway's session, and the next order goes through another one."""
     key, order = gateway.key(7), {**LIMIT, "side": "BUY", "price": "1.00"}
     (leader,) = cluster.addresses
     assert await cluster.admin.close_sessions_of(leader, "web") == 1
-    answers = [await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **order) for _ in range(2)]
-    assert (answers[0].get("code"), answers[1].get("status")) == (-1007, "NEW")
-    target = {"symbol": "ACME", "orderId": answers[1]["orderId"]}
+    answer = await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **order)
+    assert answer.get("status") == "NEW"
+    target = {"symbol": "ACME", "orderId": answer["orderId"]}
     assert (await asyncio.to_thread(gateway.signed, "DELETE", "/api/v3/order", key, **target))["status"] == "CANCELED"
 
 

@@ -81,7 +81,7 @@ class OrderWire:
         """See :class:`matchengine.client.session.Wire`."""
         key = None
         if isinstance(command, KeyedBatch):
-            command, key = command.commands, command.key
+            key, command = command.key, command.commands
         packed, commands = (command, ()) if isinstance(command, bytes) else (b"", command)
         return pb.SubmitRequest(
             session_id=session_id,

@@ -6,28 +6,38 @@ from typing import Final
 
 
 class ApiError(Exception):
-    """An error that the caller gets instead of a result."""
+    """An error that the caller gets instead of a result.
 
-    def __init__(self, code: int, text: str, status: int = 400, data: object = None) -> None:
+    Programs compare ``text``, so it is Binance's.  ``detail`` has the field, the value and the rule, for people.
+    """
+
+    def __init__(self, code: int, text: str, status: int = 400, data: object = None, *, detail: str = "") -> None:
         super().__init__(text)
         self.code = code
         self.text = text
         self.status = status
         self.data = data
+        self.detail = detail
 
     def body(self) -> dict[str, object]:
         """The error as JSON has it."""
-        return {"code": self.code, "msg": self.text, **({} if self.data is None else {"data": self.data})}
+        more = {"data": self.data, "detail": self.detail}
+        return {"code": self.code, "msg": self.text, **{name: value for name, value in more.items() if value}}
 
 
-def missing(name: str) -> ApiError:
+def wrong(name: str, value: str, rule: str) -> str:
+    """The detail of an error about a parameter."""
+    return f"{name} {value[:40]!r} {rule}"
+
+
+def missing(name: str, detail: str = "") -> ApiError:
     """The error for a parameter that is missing or cannot be read."""
-    return ApiError(-1102, f"Mandatory parameter '{name}' was not sent, was empty/null, or malformed.")
+    return ApiError(-1102, f"Mandatory parameter '{name}' was not sent, was empty/null, or malformed.", detail=detail)
 
 
-def not_allowed(name: str) -> ApiError:
+def not_allowed(name: str, detail: str) -> ApiError:
     """The error for a parameter that is not allowed beside the others."""
-    return ApiError(-1106, f"Parameter '{name}' sent when not required.")
+    return ApiError(-1106, f"Parameter '{name}' sent when not required.", detail=detail)
 
 
 BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
@@ -74,11 +84,11 @@ _REJECTIONS: Final = {
 }
 
 
-def rejection(reason: str) -> ApiError:
+def rejection(reason: str, detail: str = "") -> ApiError:
     """The error for a command that the exchange has rejected for ``reason``."""
     if reason == "TOO_FAST":
-        return ApiError(-1015, "Too many new orders.", 429)
+        return ApiError(-1015, "Too many new orders.", 429, detail=detail)
     if reason == "ACCOUNT_NOT_GRANTED":
-        return ApiError(*NOT_PERMITTED)
+        return ApiError(*NOT_PERMITTED, detail=detail)
     code, text = _REJECTIONS.get(reason, (-2010, f"Order rejected: {reason}."))
-    return ApiError(code, text)
+    return ApiError(code, text, detail=detail)

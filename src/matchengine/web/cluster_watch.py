@@ -12,9 +12,10 @@ import grpc
 from starlette.websockets import WebSocket
 
 from matchengine.client.admin import Admin
-from matchengine.client.channel_pool import Channels, TlsPath
+from matchengine.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.client.member_status import ClusterStatus, MemberStatus, look
+from matchengine.levels import KEYED_COMMANDS, Levels
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.web.connection import Backlog, WebConnection
@@ -34,9 +35,9 @@ _MOST_LEADERS: Final = 100
 class ClusterWatch:
     """Asks the nodes for their status while it has subscribers, and tells them."""
 
-    def __init__(self, addresses: Sequence[str], tls: TlsPath) -> None:
+    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls, background=True)
+        self._channels = Channels(tls, background=True, cluster=cluster)
         self._admin = Admin(self._channels)
         self._subscribers: set[Subscriber] = set()
         self._watching: asyncio.Task[None] | None = None
@@ -109,6 +110,9 @@ class ClusterWatch:
             "hashIndex": self._hashed.common_index,
             "leaders": list(self._leaders),
             "totals": self._totals,
+            "executesOnce": any(
+                node.level and Levels.parse(node.level).library >= KEYED_COMMANDS for node in self._found.nodes
+            ),
         }
 
     def _node(self, node: MemberStatus) -> dict[str, Any]:

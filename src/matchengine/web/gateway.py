@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
-from matchengine.client.channel_pool import TlsPath
+from matchengine.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.account_feed import AccountFeed
-from matchengine.web.api_errors import BAD_SYMBOL, ApiError
+from matchengine.web.api_errors import BAD_SYMBOL, ApiError, wrong
 from matchengine.web.call import Call
 from matchengine.web.cluster_watch import ClusterWatch
 from matchengine.web.connection import Backlog
@@ -47,11 +48,14 @@ class WebGateway:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.reader = ExchangeReader(settings.addresses, tls=settings.tls, max_unread_bytes=GATEWAY_UNREAD_BYTES)
+        # One for all connections, also for later ones: the gateway keeps to the cluster that has answered first.
+        cluster = ClusterIdentity()
+        self._new_reader = partial(ExchangeReader, settings.addresses, tls=settings.tls, cluster=cluster)
+        self.reader = self._new_reader(max_unread_bytes=GATEWAY_UNREAD_BYTES)
         #: For the reads of each second, for which no request waits.
-        self._background = ExchangeReader(settings.addresses, tls=settings.tls, background=True)
-        self.orders = OrderSession(settings.addresses, settings.tls)
-        self.cluster = ClusterWatch(settings.addresses, settings.tls)
+        self._background = self._new_reader(background=True)
+        self.orders = OrderSession(settings.addresses, settings.tls, cluster)
+        self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
         self.books = SharedFeeds(self._book_feed, _MOST_FEEDS, are_kept=False)
         self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
@@ -68,10 +72,8 @@ class WebGateway:
         return BookFeed(self.reader, symbol)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
-        (account, trader), addresses, tls = owner, self.settings.addresses, self.settings.tls
-        return AccountFeed(
-            ExchangeReader(addresses, account=account, trader=trader, tls=tls, max_unread_bytes=GATEWAY_UNREAD_BYTES)
-        )
+        account, trader = owner
+        return AccountFeed(self._new_reader(account=account, trader=trader, max_unread_bytes=GATEWAY_UNREAD_BYTES))
 
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
@@ -102,14 +104,14 @@ class WebGateway:
 
     def _known(self, symbol: str) -> Market:
         if symbol not in self._markets:
-            raise ApiError(*BAD_SYMBOL)
+            raise _not_listed(symbol)
         return self._markets[symbol]
 
     async def market_of_stream(self, name: str) -> Market:
         """The market whose symbol is ``name``, or else is that in lower case, as streams usually have it."""
         found = _find_any_case(self._markets, name) or _find_any_case(await self.markets(), name)
         if found is None:
-            raise ApiError(*BAD_SYMBOL)
+            raise _not_listed(name)
         return found
 
     async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
@@ -129,6 +131,10 @@ class WebGateway:
         for start in range(0, len(markets), _AT_ONCE):
             found += await asyncio.gather(*map(in_turn, markets[start : start + _AT_ONCE]))
         return found
+
+
+def _not_listed(symbol: str) -> ApiError:
+    return ApiError(*BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
 
 
 def _find_any_case(markets: Mapping[str, Market], name: str) -> Market | None:

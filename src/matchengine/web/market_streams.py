@@ -15,6 +15,7 @@ from matchengine.web.api_errors import ApiError
 from matchengine.web.connection import WebConnection, parse_request
 from matchengine.web.frames import StreamEvents
 from matchengine.web.gateway import WebGateway
+from matchengine.web.outcome import api_error_of
 from matchengine.web.shared_feed import SharedFeed, Subscriber
 from matchengine.web.stream_names import Source, parse_stream
 
@@ -72,7 +73,8 @@ class MarketStreams(WebConnection):
 
     def _tell_error(self, error: ApiError | MatchEngineError, name: object) -> None:
         code = error.code if isinstance(error, ApiError) else 1
-        self.tell({"error": {"code": code, "msg": str(error)}, "id": name})
+        told = ApiError(code, str(error), detail=api_error_of(error).detail)
+        self.tell({"error": told.body(), "id": name})
 
     async def _execute(self, method: str, names: Any) -> Any:
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):

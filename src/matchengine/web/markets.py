@@ -40,11 +40,11 @@ class Market(msgspec.Struct, frozen=True):
 
 def market_of(instrument: pb.Instrument, quote: str) -> Market:
     """The market of an instrument; ``quote`` is the asset of prices, where the symbol does not name one."""
-    base, quote = _assets(instrument.symbol, quote)
+    base, quote = assets_of(instrument.symbol, quote)
     return Market(instrument.symbol, base, quote, instrument.tick_size, instrument.lot_size)
 
 
-def _assets(symbol: str, quote: str) -> tuple[str, str]:
+def assets_of(symbol: str, quote: str) -> tuple[str, str]:
     """``BTC-EUR`` has both assets; ``BTCUSD`` and ``ACME`` are priced in ``quote``."""
     for separator in _SEPARATORS:
         base, found, rest = symbol.partition(separator)
@@ -140,7 +140,7 @@ def balances(account: pb.AccountResponse, quote: str) -> list[dict[str, str]]:
     """
     found: dict[str, Decimal] = {}
     for position in account.positions:
-        base, priced_in = _assets(position.symbol, quote)
+        base, priced_in = assets_of(position.symbol, quote)
         paid = total(Decimal(position.sold_amount), -Decimal(position.bought_amount), -Decimal(position.fees or 0))
         found[base] = total(found.get(base, ZERO), Decimal(position.quantity))
         found[priced_in] = total(found.get(priced_in, ZERO), paid)

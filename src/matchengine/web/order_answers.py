@@ -80,14 +80,14 @@ def queried(order: Order) -> dict[str, Any]:
     }
 
 
-def placed(order: Order, fills: Iterable[Fill], market: Market, response_type: str) -> dict[str, Any]:
-    """A new order, in one of the three forms that a caller may choose."""
+def placed(order: Order, fills: Iterable[Fill], quote: str, response_type: str) -> dict[str, Any]:
+    """A new order, in one of the three forms that a caller may choose; ``quote`` is the asset of its price."""
     body = {**_body(order), "transactTime": order.updated_ms, "workingTime": order.created_ms}
     if response_type == "ACK":
         return {name: body[name] for name in ("symbol", "orderId", "orderListId", "clientOrderId", "transactTime")}
     if response_type == "RESULT":
         return body
-    return {**body, "fills": [_fill(fill, market) for fill in fills]}
+    return {**body, "fills": [_fill(fill, quote) for fill in fills]}
 
 
 def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> dict[str, Any]:
@@ -106,12 +106,12 @@ def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> di
     }
 
 
-def _fill(fill: Fill, market: Market) -> dict[str, Any]:
+def _fill(fill: Fill, quote: str) -> dict[str, Any]:
     return {
         "price": fill.price,
         "qty": fill.quantity,
         "commission": "0",
-        "commissionAsset": market.quote,
+        "commissionAsset": quote,
         "tradeId": fill.trade_id,
     }
 

@@ -150,8 +150,8 @@ def first_seen(report: pb.Report) -> Order:
     return Order(report.order_id, client_id(report), report.symbol, side, quantity=quantity)
 
 
-def canceled_unseen(report: pb.Report) -> Order:
-    """An order of which nothing is known but the report that it was cancelled."""
+def changed_unseen(report: pb.Report) -> Order:
+    """An order of which nothing is known but the report that it was cancelled or changed."""
     order = first_seen(report)
     order.amount = None
     return order

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.web.api_errors import ApiError, missing, not_allowed
+from matchengine.web.api_errors import ApiError, missing, not_allowed, wrong
 from matchengine.web.parameters import Parameters
 
 _SIDES: Final = {"BUY": pb.SIDE_BUY, "SELL": pb.SIDE_SELL}
@@ -64,17 +64,14 @@ _KINDS: Final = {
 
 def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
-    name = parameters.text("type")
-    if name not in _KINDS:
-        raise ApiError(-1116, "Invalid orderType.")
-    kind = _KINDS[name]
+    kind = parameters.choice("type", _KINDS, ApiError(-1116, "Invalid orderType."))
     order = pb.NewOrder(
         symbol=parameters.text("symbol"),
         side=parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side.")),
         ord_type=kind.ord_type,
         quantity=_quantity(parameters),
         text_id=parameters.optional("newClientOrderId") or drawn_id,
-        post_only=name == "LIMIT_MAKER",
+        post_only=parameters.text("type") == "LIMIT_MAKER",
         display_quantity=parameters.optional("icebergQty"),
         min_quantity=parameters.optional("minQty"),
     )
@@ -107,12 +104,17 @@ def _set_price(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
     order.price = parameters.optional("price")
     if parameters.has("pegPriceType"):
         if not kind.has_price:
-            raise not_allowed("pegPriceType")
+            raise _not_for_type("pegPriceType", parameters)
         _set_peg(order, parameters)
     elif kind.has_price and not order.price:
-        raise missing("price")
+        raise missing("price", f"price is missing, and a {parameters.text('type')} order needs one")
     if order.price and not kind.has_price:
-        raise not_allowed("price")
+        raise _not_for_type("price", parameters)
+
+
+def _not_for_type(name: str, parameters: Parameters) -> ApiError:
+    rule = f"is given, but a {parameters.text('type')} order has none"
+    return not_allowed(name, wrong(name, parameters.text(name), rule))
 
 
 def _set_peg(order: pb.NewOrder, parameters: Parameters) -> None:
@@ -126,7 +128,7 @@ def _set_peg(order: pb.NewOrder, parameters: Parameters) -> None:
 def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
     sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
     if sent and not kind.has_stop:
-        raise not_allowed(sent[0])
+        raise _not_for_type(sent[0], parameters)
     if kind.has_stop and len(sent) != 1:
         text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
         raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.")
@@ -147,7 +149,8 @@ def pair(parameters: Parameters) -> tuple[Parameters, Parameters]:
     if stop.has("stopPrice"):
         stop_price = parameters.decimal(f"{stop_at}StopPrice")
         if stop_price >= price if is_sale else stop_price <= price:
-            raise ApiError(-2010, "The relationship of the prices for the orders is not correct.")
+            detail = f"{stop_at}StopPrice {stop_price:f} is not {stop_at} {limit_at}Price {price:f}"
+            raise ApiError(-2010, "The relationship of the prices for the orders is not correct.", detail=detail)
     return limit, stop
 
 

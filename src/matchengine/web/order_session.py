@@ -5,21 +5,31 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
-from math import inf
 from typing import Final
 
-from matchengine.client.channel_pool import TlsPath
-from matchengine.client.exchange import ExchangeClient
+from matchengine.client.admin import Admin
+from matchengine.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.client.exchange import ExchangeClient, KeyedBatch
+from matchengine.client.leader_finder import LeaderFinder
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.levels import KEYED_COMMANDS
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
 from matchengine.web.api_errors import ApiError
 
 logger = logging.getLogger(__name__)
 
 #: Less than the time for which clients of Binance wait.
 TIMEOUT_S: Final = 8.0
-_NOT_SENT: Final = (-1001, "Internal error; unable to process your request.", 503)
-_UNKNOWN: Final = "Timeout waiting for response from backend server. Send status unknown; execution status unknown."
+
+
+def _not_sent() -> ApiError:
+    return ApiError(-1001, "Internal error; unable to process your request.", 503, detail="the cluster does not answer")
+
+
+def _unknown(detail: str) -> ApiError:
+    text = "Timeout waiting for response from backend server. Send status unknown; execution status unknown."
+    return ApiError(-1007, text, 503, detail=detail)
 
 
 class OrderSession:
@@ -28,68 +38,88 @@ class OrderSession:
     The session is opened for the first command, and again when the cluster has closed it.
     """
 
-    def __init__(self, addresses: Sequence[str], tls: TlsPath) -> None:
+    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
         self._addresses = addresses
         self._tls = tls
+        self._cluster = cluster
         self._client: ExchangeClient | None = None
         self._opening = asyncio.Lock()
+        #: Whether the cluster is known to have the level for idempotency keys.  Levels never fall.
+        self._has_keys = False
 
-    async def send(self, command: pb.Command, deadline_s: float = inf) -> pb.SubmitResponse:
-        """The answer to a command; it has to come in TIMEOUT_S, and before ``deadline_s``, a time of the event loop.
+    async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
+        """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
 
-        ApiError -1007 if it does not: the command may still take effect, once.  ApiError -1001 if there is no session
-        in time: nothing was sent.
+        ApiError -1007 if it does not come: the commands may still take effect, once.  ApiError -1001 if there is no
+        session in time: nothing was sent.
         """
-        return await self.send_together([command], deadline_s)
-
-    async def send_together(self, commands: Sequence[pb.Command], deadline_s: float) -> pb.SubmitResponse:
-        """The same for commands between which no other one may come."""
         # One limit for everything: a command must not be sent after its caller has given up.
         now_s = asyncio.get_running_loop().time()
         if now_s > deadline_s:
-            raise ApiError(*_NOT_SENT)
+            raise _not_sent()
         deadline_s = min(deadline_s, now_s + TIMEOUT_S)
         try:
             async with asyncio.timeout_at(deadline_s):
                 client = await self._open()
-        except TimeoutError as error:
-            raise ApiError(*_NOT_SENT) from error
+                # Nodes that know no keys would end the session for a batch without commands.
+                if not batch.commands and not await self._finds_keys(client):
+                    return pb.SubmitResponse()
+        except (TimeoutError, NoLeaderError) as error:
+            raise _not_sent() from error
         try:
             async with asyncio.timeout_at(deadline_s):
-                return await client.apply(commands)
+                answer = await self._apply(client, batch)
         except (TimeoutError, UnknownOutcomeError) as error:
-            raise ApiError(-1007, _UNKNOWN, 503) from error
-        except RefusedError:
+            raise _unknown("the cluster has not answered in time") from error
+        if answer.status == SESSION_STATUS_FORGOTTEN:
+            raise _unknown("the request is not executed now, and the cluster does not have an earlier answer any more")
+        return answer
+
+    async def _apply(self, client: ExchangeClient, batch: KeyedBatch) -> pb.SubmitResponse:
+        may_repeat = self._has_keys
+        try:
+            return await client.apply(batch)
+        except (RefusedError, UnknownOutcomeError):
             raise
         except MatchEngineError as error:
-            # The session has ended, or the cluster does not serve it any more: the next command opens another one.
-            logger.warning("the session for orders has ended: %(why)s", {"why": error})
-            await self._drop(client)
-            raise ApiError(-1007, _UNKNOWN, 503) from error
+            ended = error
+        if may_repeat:
+            # The commands may have been executed before the session ended.  Then the key has their answer.
+            try:
+                return await (await self._open()).apply(batch)
+            except MatchEngineError as error:
+                ended = error
+        raise _unknown(str(ended)) from ended
 
     async def _open(self) -> ExchangeClient:
         async with self._opening:
+            if self._client is not None and self._client.session.driver.is_over:
+                logger.warning("the session for orders has ended, and another one is opened")
+                await self.close()
             if self._client is None:
-                client = ExchangeClient(self._addresses, tls=self._tls, name="web", timeout_s=TIMEOUT_S)
-                try:
-                    await client.__aenter__()
-                except NoLeaderError as error:
-                    raise ApiError(*_NOT_SENT) from error
-                self._client = client
+                client = ExchangeClient(
+                    self._addresses, tls=self._tls, name="web", timeout_s=TIMEOUT_S, cluster=self._cluster
+                )
+                self._client = await client.__aenter__()
+                if not await self._finds_keys(client):
+                    logger.warning(
+                        "a request that comes twice is executed twice, until `matchengine cluster upgrade` has raised "
+                        "the library level to %(level)s",
+                        {"level": KEYED_COMMANDS},
+                    )
             return self._client
 
-    async def _drop(self, client: ExchangeClient) -> None:
-        if self._client is client:
-            self._client = None
-            await self._end(client)
+    async def _finds_keys(self, client: ExchangeClient) -> bool:
+        """Whether the cluster has the level for idempotency keys now; NoLeaderError if there is none to ask."""
+        while not self._has_keys:
+            leader = await LeaderFinder(self._addresses, client.channels).find(TIMEOUT_S)
+            if (status := await Admin(client.channels).try_status(leader)) is not None:
+                self._has_keys = status.active_levels.library >= KEYED_COMMANDS
+                break
+        return self._has_keys
 
     async def close(self) -> None:
         """End the session."""
-        if self._client is not None:
-            await self._end(self._client)
-
-    async def _end(self, client: ExchangeClient) -> None:
-        try:
+        client, self._client = self._client, None
+        if client is not None:
             await client.close()
-        except MatchEngineError as error:
-            logger.info("the session for orders was not closed: %(why)s", {"why": error})

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Awaitable
 from typing import Any
 
-from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, WrongClusterError
 from matchengine.web.api_errors import NOT_PERMITTED, ApiError
 
 logger = logging.getLogger(__name__)
@@ -17,11 +17,14 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
     if isinstance(error, ApiError):
         return error
     if isinstance(error, ForbiddenError):
-        return ApiError(*NOT_PERMITTED)
+        return ApiError(*NOT_PERMITTED, detail=str(error))
     if isinstance(error, RefusedError):
         return ApiError(-1130, str(error))
-    logger.warning("a request has failed: %(why)s", {"why": error})
-    return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503)
+    # An operator has to act on that one; other failures pass by themselves.
+    is_lasting = isinstance(error, WrongClusterError)
+    logger.log(logging.ERROR if is_lasting else logging.WARNING, "a request has failed: %(why)s", {"why": error})
+    detail = str(error) if is_lasting else "the cluster does not answer"
+    return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503, detail=detail)
 
 
 async def outcome_of(handling: Awaitable[Any]) -> tuple[int, Any]:

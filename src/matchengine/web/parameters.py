@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Final, TypeVar
 from urllib.parse import parse_qsl
 
-from matchengine.web.api_errors import ApiError, missing
+from matchengine.web.api_errors import ApiError, missing, wrong
 
 #: More than any method takes.
 _MOST: Final = 64
@@ -47,7 +47,7 @@ class Parameters:
         """The text of a required parameter."""
         value = self.optional(name)
         if not value:
-            raise missing(name)
+            raise missing(name, f"{name} is missing")
         return value
 
     def optional(self, name: str) -> str:
@@ -63,15 +63,16 @@ class Parameters:
         text = self.optional(name)
         if not text and default is not None:
             return default
+        text = self.text(name)
         if not (text.isascii() and text.isdigit() and len(text) <= _MOST_DIGITS and low <= int(text) <= high):
-            raise missing(name)
+            raise missing(name, wrong(name, text, f"is not a whole number from {low} to {high}"))
         return int(text)
 
     def decimal(self, name: str) -> Decimal:
         """The value of a required parameter, a decimal number."""
         text = self.text(name)
         if not _DECIMAL.fullmatch(text):
-            raise missing(name)
+            raise missing(name, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
         return Decimal(text)
 
     def limit(self, default: int, high: int) -> int:
@@ -82,7 +83,7 @@ class Parameters:
         """The value that ``choices`` has for the text; raises ``error`` for any other text."""
         text = self.text(name)
         if text not in choices:
-            raise error
+            raise ApiError(error.code, error.text, detail=wrong(name, text, f"is not one of {', '.join(choices)}"))
         return choices[text]
 
     def require_all_read(self) -> None:

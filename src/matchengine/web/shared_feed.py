@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterab
 from contextlib import asynccontextmanager
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
-from matchengine.errors import ForbiddenError, MatchEngineError
+from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
 from matchengine.web.api_errors import TIMEOUT, ApiError
 from matchengine.web.frames import StreamEvents
 
@@ -99,6 +99,9 @@ class SharedFeed(ABC):
                 logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
             except ForbiddenError:
                 self._interrupt(f"{self} is not granted")
+                raise
+            except WrongClusterError:
+                self._interrupt("the nodes answer for another cluster")
                 raise
             finally:
                 self._attempt = None

@@ -79,7 +79,9 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     if not is_right:
         raise ApiError(-1022, "Signature for this request is not valid.")
     if timestamp > now_ms + _MAX_AHEAD_MS:
-        raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.")
+        detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {_MAX_AHEAD_MS}"
+        raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
     if now_ms - timestamp > window:
-        raise ApiError(-1021, "Timestamp for this request is outside of the recvWindow.")
+        detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"
+        raise ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
     return key.account

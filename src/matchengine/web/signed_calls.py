@@ -20,4 +20,7 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
         raise ApiError(-2014, "API-key format invalid.", 401)
     parameters, found = Parameters(values), keys.find(key)
     account = authenticate(found, payloads, parameters, now_ms())
-    return Call(parameters, account, asyncio.get_running_loop().time() + TIMEOUT_S, f"account {account}", found)
+    deadline_s, name = asyncio.get_running_loop().time() + TIMEOUT_S, bytes.fromhex(parameters.text("signature"))
+    return Call(
+        parameters, account, deadline_s, f"account {account}", found, name, parameters.optional("explain") == "true"
+    )

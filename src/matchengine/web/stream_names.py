@@ -35,9 +35,11 @@ _PACES: Final = ("", "100ms", "1000ms")
 
 def parse_stream(name: str) -> StreamName:
     """The stream with this name; ApiError if there is none."""
-    symbol, _, rest = name.partition("@")
-    stream, _, pace = rest.partition("@")
-    is_paced = stream.startswith("depth")
-    if not symbol or stream not in _SOURCES or pace not in (_PACES if is_paced else ("",)):
+    # From the end, because a symbol may have an "@" as well.
+    rest, _, pace = name.rpartition("@")
+    if pace not in _PACES:
+        rest, pace = name, ""
+    symbol, _, stream = rest.rpartition("@")
+    if not symbol or stream not in _SOURCES or (pace and not stream.startswith("depth")):
         raise ApiError(2, f"Invalid request: there is no stream {name[:60]!r}")
     return StreamName(symbol, _SOURCES[stream], stream)

@@ -7,6 +7,7 @@ import { answer, byId, form, requests, sockets, turns } from "./browser.mjs";
 
 const PAGE = process.env.PAGE;
 const { Market } = await import(`${PAGE}/market.js`);
+const { Signer, cluster } = await import(`${PAGE}/api.js`);
 const { Account } = await import(`${PAGE}/account.js`);
 
 const trade = (id, price) => ({ id, price, qty: "1", time: 0, isBuyerMaker: true });
@@ -120,6 +121,34 @@ test("a second click while an order is under way is not another order", async ()
   assert.match(byId("answer").textContent, /^Order 3/);
   account.forget();
   requests.length = 0;
+});
+
+test("an order is repeated with the same bytes until its outcome is known", async (context) => {
+  const pass = clockOf(context);
+  cluster.executesOnce = true;
+  account.signer = await Signer.create("key", "secret");
+  account.readSoon = () => {};
+  const busy = [[{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
+  for (const [last, status, told] of [
+    [{ orderId: 4, executedQty: "0" }, 200, /^Order 4/],
+    [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^too low \(-1013: Filter failure\)$/],
+    [{ code: -1021 }, 400, /may have been placed/],
+    [{ code: -2015 }, 401, /may have been placed/],
+  ]) {
+    form.onsubmit({ preventDefault() {} });
+    await answer("time", { serverTime: 1 });
+    const [[first]] = requests;
+    for (const failure of busy) {
+      await answer("order", ...failure);
+      assert.match(byId("answer").textContent, /Asking again/);
+      pass(1);
+      await turns();
+      assert.deepEqual(requests.map(([path]) => path), [first]);
+    }
+    await answer("order", last, status);
+    assert.match(byId("answer").textContent, told);
+  }
+  account.signer = null;
 });
 
 test("the page begins whatever its address names, and takes a price only by a click", async () => {

@@ -8,8 +8,6 @@ const FILLS = 20;
 const PAUSE_MS = 150;
 /** After a failure; the key may have been deleted. */
 const RETRY_MS = 2000;
-/** The gateway has sent an order, and does not know what has become of it. */
-const UNKNOWN_OUTCOME = -1007;
 /** What a visitor has to do about errors whose texts are those of Binance. */
 const ADVICE = new Map([
   [-1022, "The secret does not belong to this key."],
@@ -38,7 +36,7 @@ export class Account {
   async use(key, secret) {
     await this.trying(async () => {
       const signer = await Signer.create(key, secret);
-      await signer.send("GET", "account");
+      await signer.read("account");
       this.signer = signer;
       sessionStorage.setItem(STORED, JSON.stringify([key, secret]));
       this.events?.end();
@@ -82,7 +80,7 @@ export class Account {
       byId("answer").textContent = await action();
     } catch (error) {
       if (!(error instanceof RequestError || error instanceof SilenceError)) throw error;
-      byId("answer").textContent = ADVICE.get(error.code) ?? error.message;
+      byId("answer").textContent = (!error.detail && ADVICE.get(error.code)) || error.message;
     }
   }
 
@@ -104,12 +102,13 @@ export class Account {
     this.isPlacing = true;
     const values = Object.fromEntries(new FormData(this.form));
     if (HAS_TIME_IN_FORCE.has(values.type)) values.timeInForce = "GTC";
-    // A browser repeats a request by itself if its connection dies.  The exchange refuses a name that is in use.
+    // A browser repeats a request by itself if its connection dies.  With an id, the order is executed once.
     const newClientOrderId = crypto.randomUUID();
     const request = { symbol: this.market.symbol, newOrderRespType: "FULL", newClientOrderId, ...values };
     byId("answer").textContent = "Sending …";
     await this.trying(async () => {
-      const order = await this.signer.send("POST", "order", request).catch(explain);
+      const order = await this.signer.change("POST", "order", request, tellRepetition);
+      if (!order) return "No answer. The order may have been placed: look at your orders before you repeat it.";
       return `Order ${order.orderId}: ${describe(order)}`;
     }).finally(() => (this.isPlacing = false));
     this.readSoon();
@@ -117,9 +116,10 @@ export class Account {
 
   cancel(order) {
     return this.trying(async () => {
-      await this.signer.send("DELETE", "order", { symbol: order.symbol, orderId: order.orderId });
+      const { symbol, orderId } = order;
+      const answer = await this.signer.change("DELETE", "order", { symbol, orderId }, tellRepetition);
       this.readSoon();
-      return `Order ${order.orderId} is cancelled.`;
+      return answer ? `Order ${orderId} is cancelled.` : `No answer. Order ${orderId} may still be open.`;
     });
   }
 
@@ -139,8 +139,8 @@ export class Account {
     const { symbol } = this.market;
     if (!signer || !symbol) return;
     const [orders, fills] = await Promise.all([
-      signer.send("GET", "openOrders", { symbol }),
-      signer.send("GET", "myTrades", { symbol, limit: FILLS }),
+      signer.read("openOrders", { symbol }),
+      signer.read("myTrades", { symbol, limit: FILLS }),
     ]).catch(() => [null, null]);
     if (!orders) {
       this.readSoon(RETRY_MS);
@@ -182,11 +182,8 @@ async function subscribe(events, signer) {
   else events.restart();
 }
 
-/** Throw an error that tells whether the order may have been placed. */
-function explain(error) {
-  const isUnknown = error instanceof SilenceError || error.code === UNKNOWN_OUTCOME;
-  if (!isUnknown) throw error;
-  throw new SilenceError("No answer. The order may have been placed: look at your orders before you repeat it.");
+function tellRepetition() {
+  byId("answer").textContent = "No answer yet. Asking again; it takes effect once at most …";
 }
 
 const side = (isBuy) => (isBuy ? ["buy", "buy"] : ["sell", "sell"]);

@@ -7,24 +7,31 @@ const LONGEST_PAUSE_MS = 4_000;
 const WINDOW_MS = 60_000;
 /** More than the gateway needs for any answer.  Through a network that is gone, a browser waits for many minutes. */
 const PATIENCE_MS = 30_000;
+const REPEAT_MS = 1000;
 const PING = "ping";
+/** Codes with which the gateway turns a request away unread: it is busy, or the signature is too old. */
+const [BUSY, TOO_OLD] = [-1003, -1021];
 
-/** An answer that is an error, with the gateway's own code and text. */
+/** An answer that is an error: what is wrong, and then the gateway's own code and text. */
 export class RequestError extends Error {
-  constructor({ code, msg }) {
-    super(msg);
-    this.code = code;
+  constructor({ code, msg, detail }, status) {
+    const coded = code ? `${code}: ${msg}` : msg;
+    super(detail ? `${detail} (${coded})` : coded);
+    Object.assign(this, { code, detail, status });
   }
 }
 
 /** There is no answer, and so it is not known what has become of the request. */
 export class SilenceError extends Error {}
 
+/** Whether the cluster is known to execute a repeated request once.  The list of its nodes tells. */
+export const cluster = { executesOnce: false };
+
 async function ask(address, options = {}) {
   const signal = AbortSignal.timeout(PATIENCE_MS);
   const response = await fetch(address, { ...options, signal }).catch(() => null);
   const body = await response?.json().catch(() => null);
-  if (response && !response.ok) throw new RequestError(body ?? { msg: response.statusText });
+  if (response && !response.ok) throw new RequestError(body ?? { msg: response.statusText }, response.status);
   if (!body) throw new SilenceError("The gateway does not answer.");
   return body;
 }
@@ -50,12 +57,38 @@ export class Signer {
     return Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
   }
 
-  async send(method, path, values = {}) {
+  /** A function that sends the request, with the same bytes each time. */
+  async signed(method, path, values) {
     // The gateway's clock counts, and that of this machine may be wrong.
     const { serverTime } = await get("/api/v3/time");
     const query = new URLSearchParams({ ...values, recvWindow: WINDOW_MS, timestamp: serverTime }).toString();
     const address = `/api/v3/${path}?${query}&signature=${await this.signature(query)}`;
-    return ask(address, { method, headers: { "X-MBX-APIKEY": this.key } });
+    return () => ask(address, { method, headers: { "X-MBX-APIKEY": this.key } });
+  }
+
+  async read(path, values = {}) {
+    return (await this.signed("GET", path, values))();
+  }
+
+  /**
+   * Make or change an order, and repeat the request until its outcome is known; `onRepeat()` is called before each
+   * repetition.  Returns null if the outcome stays unknown.  After an error the request has had no effect.
+   */
+  async change(method, path, values, onRepeat) {
+    const send = await this.signed(method, path, { ...values, explain: true });
+    const endMs = Date.now() + WINDOW_MS;
+    for (let isRepeated = false; ; isRepeated = true) {
+      try {
+        return await send();
+      } catch (error) {
+        // These say nothing about an earlier attempt, which the browser may have made by itself.
+        if (error.code === TOO_OLD || (isRepeated && error.status === 401)) return null;
+        if (error.status < 500 && error.code !== BUSY) throw error;
+      }
+      if (!cluster.executesOnce || Date.now() > endMs) return null;
+      onRepeat();
+      await new Promise((resolve) => setTimeout(resolve, REPEAT_MS));
+    }
   }
 
   /** The parameters of a signed request by WebSocket, which are signed in alphabetical order. */

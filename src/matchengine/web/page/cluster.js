@@ -1,6 +1,6 @@
 // The nodes of the cluster, and who has led it.
 
-import { Socket } from "./api.js";
+import { Socket, cluster } from "./api.js";
 import { byId, row, timeOf } from "./dom.js";
 import { showRates } from "./rates.js";
 
@@ -22,7 +22,8 @@ function tellSilence() {
   showRates(null);
 }
 
-function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {
+function render({ nodes, mayFail, agree, hashIndex, leaders, totals, executesOnce }) {
+  cluster.executesOnce ||= executesOnce;
   showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");
   byId("health").textContent = leader

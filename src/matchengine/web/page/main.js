@@ -4,7 +4,7 @@ import { get } from "./api.js";
 import { Account } from "./account.js";
 import { watchCluster } from "./cluster.js";
 import { byId } from "./dom.js";
-import { Market } from "./market.js";
+import { Market, tellFailure } from "./market.js";
 
 const THEME = "matchengine-theme";
 const RETRY_MS = 2000;
@@ -16,11 +16,13 @@ const symbols = byId("symbol");
 /** The markets, as soon as there is one. */
 async function readSymbols() {
   for (;;) {
-    const found = await get("/api/v3/ticker/price").catch(() => null);
-    if (found?.length) return found.map(({ symbol }) => symbol);
-    byId("connection").textContent = found
-      ? "There is no market yet. Add one with: matchengine instrument add ACME"
-      : "The cluster does not answer. Trying again …";
+    try {
+      const found = await get("/api/v3/ticker/price");
+      if (found.length) return found.map(({ symbol }) => symbol);
+      byId("connection").textContent = "There is no market yet. Add one with: matchengine instrument add ACME";
+    } catch (error) {
+      tellFailure(error);
+    }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }

@@ -1,6 +1,6 @@
 // The market that is shown: its streams, and what they change.
 
-import { SilenceError, Socket, get } from "./api.js";
+import { RequestError, Socket, get } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, row, timeOf } from "./dom.js";
@@ -41,7 +41,7 @@ export class Market {
       onOpen: (socket) => socket.send({ id: SUBSCRIBED, method: "SUBSCRIBE", params }),
       onMessage: ({ id, error, data }) => {
         if (data) this.take(data);
-        else if (error) this.fail(error);
+        else if (error) this.fail(new RequestError(error));
         else if (id === SUBSCRIBED) this.begin();
       },
       onClose: () => tell("The gateway does not answer. Trying again …"),
@@ -82,7 +82,7 @@ export class Market {
 
   fail(error) {
     this.socket.restart();
-    tell(`The ${error instanceof SilenceError ? "gateway" : "cluster"} does not answer. Trying again …`);
+    tellFailure(error);
   }
 
   take(data) {
@@ -109,6 +109,11 @@ export class Market {
     byId("trades").replaceChildren(...rows);
     byId("last").textContent = this.trades?.[0]?.price ?? "";
   }
+}
+
+/** Without the code, for which the head of the page has no room. */
+export function tellFailure({ detail, message }) {
+  tell(`${detail ? `Not live: ${detail}.` : message} Trying again …`);
 }
 
 function tell(text) {
