@@ -35,7 +35,7 @@ def test_a_client_knows_whether_a_node_has_taken_its_command(error, is_refusal):
 
 def test_a_timer_that_has_struck_is_forgotten():
     async def scenario():
-        calls, struck = Calls(Channels()), asyncio.Event()
+        calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
         calls.later(0, struck.set)
         await struck.wait()
         assert not calls._timers
@@ -45,7 +45,7 @@ def test_a_timer_that_has_struck_is_forgotten():
 
 def test_what_is_under_way_ends_with_the_client():
     async def scenario():
-        calls, struck = Calls(Channels()), asyncio.Event()
+        calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
         calls.later(0, struck.set)
         waiting = calls.spawn(asyncio.Event().wait())
         await calls.close()

@@ -9,6 +9,7 @@ import pytest
 from matchengine.client import Client, failover
 from matchengine.client import grpc_calls as calls
 from matchengine.client import leader_finder as leader_module
+from matchengine.client.channel_pool import ClusterIdentity
 from matchengine.client.exchange import ExchangeClient
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.errors import (
@@ -481,6 +482,8 @@ def test_a_read_in_vain_tells_what_the_nodes_that_run_said():
         raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), reason, "no leader is known")
 
     class Addresses:
+        cluster = ClusterIdentity()
+
         def get(self, address):
             return address
 

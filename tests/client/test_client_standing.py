@@ -15,6 +15,7 @@ from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels
 from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, go_duration_ms, look
 from matchengine.client.server_role import MemberRole
+from matchengine.failures import FailureReason, failure_metadata
 from matchengine.v1.cluster_pb2 import FeatureLevels, MemberLevels, StatusResponse, UpgradeResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
@@ -376,13 +377,17 @@ def test_an_upgrade_as_json(capsys):
     )
 
 
+NOT_LEADER = failure_metadata(FailureReason.NOT_LEADER)
+
+
 @pytest.mark.parametrize(
     ("answer", "code", "words"),
     [
         ((grpc.StatusCode.FAILED_PRECONDITION, "no:\n  nodeB did not answer"), 1, "no:\n  nodeB did not answer"),
         (None, 1, "runs a program that has no feature levels; upgrade that node first"),
         ((grpc.StatusCode.UNKNOWN, "leadership lost"), 3, "may still be raised: leadership lost"),
-        ((grpc.StatusCode.UNAVAILABLE, "node is not the leader"), 3, "node is not the leader"),
+        ((grpc.StatusCode.UNAVAILABLE, "node is not the leader", NOT_LEADER), 3, "node is not the leader"),
+        ((grpc.StatusCode.UNAVAILABLE, "failed to connect to all addresses"), 3, "does not answer"),
     ],
 )
 def test_an_upgrade_that_is_not_made_says_why(capsys, answer, code, words):

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 from matchengine.client import feeds
-from matchengine.client.channel_pool import Channels
+from matchengine.client.channel_pool import Channels, ClusterIdentity
 from matchengine.client.feeds import FeedNodes
 from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
@@ -34,6 +34,14 @@ class Call:
 
     def cancel(self) -> None:
         self.is_cancelled = True
+
+
+@pytest.fixture(autouse=True)
+def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def confirm(*_: object) -> bool:
+        return True
+
+    monkeypatch.setattr(feeds, "confirm_cluster", confirm)
 
 
 def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:
@@ -73,6 +81,7 @@ def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkeypatch:
 
     class Addresses:
         get = staticmethod(lambda address: address)
+        cluster = ClusterIdentity()
 
     def open_stream(address: str, _after: object) -> Call:
         call = Call()
@@ -134,6 +143,7 @@ def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.Monke
 
     class Addresses:
         get = staticmethod(lambda address: address)
+        cluster = ClusterIdentity()
 
     def open_stream(address: str, _after: object) -> Call:
         opened.append(address)
@@ -158,6 +168,7 @@ def test_each_of_many_streams_asks_every_node_before_it_tells_a_gap(monkeypatch:
 
     class Addresses:
         get = staticmethod(lambda address: address)
+        cluster = ClusterIdentity()
 
     def open_stream(address: str, _after: object) -> Call:
         call = Call()
@@ -196,6 +207,7 @@ def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: py
 
     class Addresses:
         get = staticmethod(lambda address: address)
+        cluster = ClusterIdentity()
 
     def open_stream(address: str, _after: object) -> Call:
         opened.append(address)
@@ -241,7 +253,7 @@ def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeyp
     async def run() -> None:
         calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
         calls["b:1"].responses.put_nowait("news")
-        nodes = FeedNodes(list(calls), SimpleNamespace(get=lambda address: address), 60)
+        nodes = FeedNodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)
         async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
             reading = asyncio.ensure_future(anext(stream))
             await calls["a:1"].is_read.wait()

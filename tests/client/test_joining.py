@@ -31,8 +31,9 @@ class Cluster:
         self.answers = {"a:1": [leading(9)], **{f"{name}:1": answers for name, answers in stats.items()}}
         self.changes = []
 
-    async def configuration(self, _address):
-        return GetConfigurationResponse(servers=self.members)
+    async def configuration(self, address):
+        added = [Server(id=change[2], address=change[3]) for change in self.changes]
+        return GetConfigurationResponse(servers=[] if address == "foreign:1" else [*self.members, *added])
 
     async def stats(self, address):
         answers = self.answers[address]
@@ -87,6 +88,19 @@ def test_the_new_leader_is_asked_after_an_election():
     cluster = Cluster(Server(id="c", address="c:1"), b=[following(20)], c=[leading(20, term=3)])
     join(cluster)
     assert cluster.changes == [ADDED, ("voter", "c:1", "b", "b:1")]
+
+
+def test_the_leader_of_another_cluster_at_the_address_of_a_member_is_not_asked():
+    cluster = Cluster(Server(id="c", address="foreign:1"), b=[following(9)], foreign=[leading(5, term=3)])
+    join(cluster)
+    assert cluster.changes == [ADDED, PROMOTED]
+
+
+def test_a_leader_that_has_moved_to_another_address_adds_a_node():
+    cluster = Cluster(b=[following(9)], old=[{}])
+    cluster.members = [Server(id="a", address="old:1", suffrage=Server.VOTER)]
+    join(cluster)
+    assert cluster.changes == [ADDED, PROMOTED]
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,9 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.client.admin import Admin
 from matchengine.client.backup import fetch_backup
 from matchengine.client.channel_pool import Channels
+from matchengine.client.cluster_check import learn_cluster
 from matchengine.client.leader_finder import parse_addresses
+from matchengine.client.waiting import waiting
 from matchengine.config import NodeConfig
 from matchengine.engines.native.backup_restore import restore_backup
 from matchengine.exchange_machine import ExchangeStateMachine
@@ -46,7 +48,9 @@ def backup(file: Path, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls 
 async def _fetch(addresses: tuple[str, ...], tls: str, file: BinaryIO) -> None:
     channels = Channels(tls)
     try:
-        await fetch_backup(Admin(channels), addresses, file)
+        with waiting(addresses, channels.cluster):
+            await learn_cluster(addresses, channels)
+            await fetch_backup(Admin(channels), addresses, file)
     finally:
         await channels.close()
 
@@ -55,7 +59,8 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
     """Make the first node of a new cluster out of a backup.
 
     Start it with `matchengine node` and the same options, and add the others with `matchengine member add`.  Orders,
-    order ids and sequences go on from the backup; client sessions are closed.
+    order ids and sequences go on from the backup; client sessions are closed.  The new cluster has an
+    identity of its own, so clients and gateways of the old one get an error, and have to be started again.
 
     Example: `matchengine restore exchange.backup --id nodeD --address 127.0.0.1:50054 --data-dir data/nodeD`
 
@@ -75,6 +80,7 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
     config = NodeConfig(id, address, data_dir, insecure=True)
     done = restore_backup(file, config, SessionMachine(ExchangeStateMachine()))
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
+    print(f"the new cluster has the identity {done.cluster_id}")
     command = shlex.join(["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)])
     print(printable(f"start it with: {command}"))
     return Exit.OK

@@ -9,8 +9,10 @@ import grpc
 
 from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels
+from matchengine.client.grpc_calls import failure_text
 from matchengine.client.leader_finder import LeaderFinder, parse_addresses
 from matchengine.client.session import TIMEOUT_S
+from matchengine.client.waiting import waiting
 from matchengine.errors import MatchEngineError
 
 T = TypeVar("T")
@@ -18,11 +20,13 @@ T = TypeVar("T")
 
 async def at_leader(addresses: str, tls: str, call: Callable[[Admin, str], Awaitable[T]]) -> T:
     """The result of ``call(admin, leader_address)``; MatchEngineError if no leader is found or it does not answer."""
-    channels = Channels(tls)
+    known, channels = parse_addresses(addresses), Channels(tls)
     try:
-        leader = await LeaderFinder(parse_addresses(addresses), channels).find(TIMEOUT_S)
-        return await call(Admin(channels), leader)
-    except grpc.aio.AioRpcError as error:
-        raise MatchEngineError(str(error.details())) from error
+        with waiting(known, channels.cluster):
+            leader = await LeaderFinder(known, channels).find(TIMEOUT_S)
+        try:
+            return await call(Admin(channels), leader)
+        except grpc.aio.AioRpcError as error:
+            raise MatchEngineError(failure_text(leader, error)) from error
     finally:
         await channels.close()

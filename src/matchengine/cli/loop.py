@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import signal
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from matchengine.cli.exits import complain
 
 T = TypeVar("T")
+
+_WAITING: Final = logging.getLogger("matchengine.client.waiting")
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
@@ -20,11 +23,28 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 
     Background jobs of a shell script need this: they are started with SIGINT ignored.
     """
+    _show_waiting()
     with asyncio.Runner(loop_factory=_loop_factory()) as runner:
         try:
             return runner.run(_until_sigterm(main))
         except asyncio.CancelledError:
             raise KeyboardInterrupt from None
+
+
+class _FirstLine(logging.Handler):
+    """Prints the first record only, because a command may have many clients."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """See :class:`logging.Handler`."""
+        self.setLevel(logging.CRITICAL)
+        complain(record.getMessage())
+
+
+def _show_waiting() -> None:
+    """Tell on stderr that the command waits for its cluster, unless it has a log of its own."""
+    if not logging.getLogger().handlers:
+        _WAITING.setLevel(logging.INFO)
+        _WAITING.handlers = [_FirstLine()]
 
 
 def stop_at_eof() -> None:

@@ -10,6 +10,7 @@ import grpc
 
 from matchengine.client.channel_pool import Channels
 from matchengine.client.contracts import ATTEMPT_S
+from matchengine.client.grpc_calls import failure_text
 from matchengine.client.leader_finder import pause
 from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.levels import Levels
@@ -94,7 +95,7 @@ class Admin:
                 raise RefusedError(f"{address} makes no backups; upgrade that node first") from error
             if error.code() in _REFUSALS:
                 raise RefusedError(str(error.details())) from error
-            raise MatchEngineError(f"{address}: {error.details()}") from error
+            raise MatchEngineError(f"no backup from {address}: {failure_text('it', error)}") from error
 
     async def until_joinable(self, leader: str, server_id: str, address: str, timeout_s: float) -> None:
         """Wait until ``address`` answers.
@@ -110,7 +111,9 @@ class Admin:
             return
         if found.id != server_id:
             raise RefusedError(f"{address} is node {found.id!r}, not {server_id!r}")
-        await self._check_cluster(leader, address)
+        # If both have an identity, the leader compares them.
+        if not (found.cluster_id and self._channels.cluster.id):
+            await self._check_cluster(leader, address)
 
     async def _first_answer(self, address: str) -> StatusResponse | None:
         """The status of the node; None if it is not a node of this project."""
@@ -215,7 +218,9 @@ class Admin:
         try:
             outcome: pb.AwaitResponse = await stub.Await(operation, timeout=_CHANGE_S)
         except grpc.aio.AioRpcError as error:
-            raise MatchEngineError(f"the outcome of the operation is unknown: {error.details()}") from error
+            raise MatchEngineError(
+                f"the outcome of the operation is unknown: {failure_text('the node', error)}"
+            ) from error
         with contextlib.suppress(grpc.aio.AioRpcError):  # the operation has ended, whatever becomes of its node
             await stub.Forget(operation, timeout=ATTEMPT_S)
         if outcome.error:
@@ -224,7 +229,7 @@ class Admin:
 
 
 def _upgrade_error(leader: str, error: grpc.aio.AioRpcError) -> MatchEngineError:
-    text = str(error.details())
+    text = failure_text(leader, error)
     if error.code() is grpc.StatusCode.UNIMPLEMENTED:
         return RefusedError(
             f"the leader at {leader} runs a program that has no feature levels; upgrade that node first"

@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 import grpc
 
+from matchengine.cluster_calls import for_cluster
 from matchengine.grpc_endpoints import service_channel
 from matchengine.security.contexts import client_context
 from matchengine.security.folder import TlsFolder, current
@@ -39,6 +40,7 @@ class Channels:
     """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
 
     When the files in the folder have changed, new calls get new channels, which show the new certificate.
+    Calls name the ``cluster`` once it is known (:mod:`matchengine.client.cluster_check`).
     For ``max_unread_bytes`` and ``background`` see :func:`matchengine.grpc_endpoints.service_channel`.
     """
 
@@ -69,7 +71,7 @@ class Channels:
         channel = self._channels.get(address)
         if channel is None:
             channel = service_channel(address, self._tls, self._max_unread_bytes, background=self._background)
-            self._channels[address] = channel
+            channel = self._channels[address] = for_cluster(channel, lambda: self.cluster.id)
         return channel
 
     def tls_context(self) -> ssl.SSLContext | None:

@@ -11,7 +11,9 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.client.channel_pool import Channels
+from matchengine.client.cluster_check import learn_cluster
 from matchengine.client.leader_finder import pause
+from matchengine.client.waiting import waiting
 from matchengine.errors import NoLeaderError
 
 
@@ -23,13 +25,15 @@ async def connect(addresses: Sequence[str], channels: Channels, timeout_s: float
     """
     attempts = {asyncio.create_task(_reach(channels.get(address), service)): address for address in addresses}
     try:
-        done, _ = await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+        with waiting(addresses, channels.cluster):
+            done, _ = await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for attempt in attempts:
             attempt.cancel()
     if not done:
         what = f"reports {service} as serving" if service else "answers"
         raise NoLeaderError(f"none of {', '.join(addresses)} {what} within {timeout_s:g} s")
+    await learn_cluster(addresses, channels)
     return attempts[done.pop()]
 
 

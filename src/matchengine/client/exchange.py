@@ -398,8 +398,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             window=window,
             tls=tls,
             new_stream=new_stream,
+            cluster=cluster,
         )
-        self.channels.cluster = cluster or ClusterIdentity()
         self.account = account
         self._is_packed_only = order_entry
         self._gathering = Gathering(self.session)

@@ -11,9 +11,11 @@ from typing import Any, Final, TypeAlias, TypeVar
 import grpc
 
 from matchengine.client.channel_pool import Channels
+from matchengine.client.cluster_check import confirm_cluster
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.client.grpc_calls import may_retry, refusal
-from matchengine.client.leader_finder import pause
+from matchengine.client.grpc_calls import is_silence
+from matchengine.client.leader_finder import no_answer, pause, require_temporary
+from matchengine.client.waiting import waiting
 from matchengine.errors import ForbiddenError, GapError, NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
@@ -52,7 +54,8 @@ class FeedNodes:
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
         A node that has started again has forgotten the past.  Its gap counts only if the others have one, too, or do
         not answer twice in a row; the stream then goes on at the one that knows most.
-        RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``.
+        RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
+        WrongClusterError if the nodes are not of the client's cluster.
         """
         loop = asyncio.get_running_loop()
         silent_since = loop.time()
@@ -62,43 +65,53 @@ class FeedNodes:
         followed = ""
         # Other streams have turns of their own: each has to ask every node before it believes in a gap.
         turn = self._turn
-        while True:
-            if leader() in ("", followed):
-                turn += 1
-                self._turn = turn
-                address = self._addresses[turn % len(self._addresses)]
-            else:
-                address = followed = leader()
-            call = open_stream(FeedsStub(self._channels.get(address)), after())
-            try:
-                while (response := await _next(call, leader, followed)) is not grpc.aio.EOF:
-                    del failures[address]
-                    if getattr(response, "gap", False):
-                        if gap is None or gap.behind != after():
-                            gap = _Gap(after())
-                        gap.starts[address] = response.sequence
-                        if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
+        with waiting(self._addresses, self._channels.cluster):
+            while True:
+                if leader() in ("", followed):
+                    turn += 1
+                    self._turn = turn
+                    address = self._addresses[turn % len(self._addresses)]
+                else:
+                    address = followed = leader()
+                call = open_stream(FeedsStub(self._channels.get(address)), after())
+                try:
+                    response = await _next(call, leader, followed)
+                    is_usable = await confirm_cluster(address, self._addresses, self._channels)
+                    while is_usable and response is not grpc.aio.EOF:
+                        del failures[address]
+                        if getattr(response, "gap", False):
+                            if gap is None or gap.behind != after():
+                                gap = _Gap(after())
+                            gap.starts[address] = response.sequence
+                            if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
+                                break
+                            if (best := gap.best(address)) != address:
+                                turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
+                                break
+                        yield response
+                        silent_since = loop.time()
+                        if leader() not in ("", followed):
                             break
-                        if (best := gap.best(address)) != address:
-                            turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
-                            break
-                    yield response
-                    silent_since = loop.time()
-                    if leader() not in ("", followed):
-                        break
-            except (TimeoutError, grpc.aio.AioRpcError) as error:
-                if isinstance(error, grpc.aio.AioRpcError) and not may_retry(error):
-                    raise refusal(error) from error
-                failures[address] += 1
-                # A node that hangs takes longer than the time limit, and others may still be well.
-                if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
-                    why = "it hangs" if isinstance(error, TimeoutError) else error.details()
-                    raise NoLeaderError(
-                        f"no node could serve the feed within {self._timeout_s:g} s; {address}: {why}"
-                    ) from error
-            finally:
-                call.cancel()
-            await pause()
+                        response = await _next(call, leader, followed)
+                except (TimeoutError, grpc.aio.AioRpcError) as error:
+                    if isinstance(error, grpc.aio.AioRpcError):
+                        await require_temporary(error, self._addresses, self._channels)
+                    failures[address] += 1
+                    # A node that hangs takes longer than the time limit, and others may still be well.
+                    if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
+                        raise await self._unserved(address, error) from error
+                finally:
+                    call.cancel()
+                await pause()
+
+    async def _unserved(self, address: str, error: TimeoutError | grpc.aio.AioRpcError) -> NoLeaderError:
+        if isinstance(error, TimeoutError):
+            why = f"{address}: it hangs"
+        elif is_silence(error):
+            why = await no_answer(self._addresses, self._channels)
+        else:
+            why = f"{address}: {error.details()}"
+        return NoLeaderError(f"no node could serve the feed within {self._timeout_s:g} s; {why}")
 
 
 class _Gap:

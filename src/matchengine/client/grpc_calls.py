@@ -3,29 +3,37 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import random
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 
 import grpc
 
 from matchengine.client.channel_pool import Channels
+from matchengine.client.cluster_check import is_usable, status_at
 from matchengine.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
 from matchengine.client.server_role import is_leader
-from matchengine.errors import ForbiddenError, RefusedError
+from matchengine.errors import ForbiddenError, RefusedError, WrongClusterError
 from matchengine.failures import FailureReason, read_leader, read_reason
 from matchengine.v1 import machine_pb2 as pb
-from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 
 class Calls:
-    """See :class:`matchengine.client.contracts.Nodes`; there are no callbacks after :meth:`cancel`."""
+    """See :class:`matchengine.client.contracts.Nodes`; there are no callbacks after :meth:`cancel`.
 
-    def __init__(self, channels: Channels) -> None:
+    ``on_wrong_cluster`` is called when only nodes of other clusters answer at the ``addresses()`` of the owner.
+    """
+
+    def __init__(
+        self,
+        channels: Channels,
+        addresses: Callable[[], Sequence[str]],
+        on_wrong_cluster: Callable[[WrongClusterError], object],
+    ) -> None:
         self.channels = channels
+        self._addresses = addresses
+        self._on_wrong_cluster = on_wrong_cluster
         self._tasks: set[asyncio.Task[None]] = set()
         self._timers: set[asyncio.TimerHandle] = set()
 
@@ -58,12 +66,13 @@ class Calls:
         self.spawn(self._ask_status(address, done))
 
     async def _ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
-        stub = ClusterStub(self.channels.get(address))
-        status = None
-        with contextlib.suppress(grpc.aio.AioRpcError):
-            response: StatusResponse = await stub.Status(StatusRequest(), timeout=ATTEMPT_S)
-            status = NodeStatus(is_leader(response), response.leader_address)
-        done(status)
+        status, found = await status_at(address, self.channels), None
+        try:
+            if status is not None and await is_usable(address, status, self._addresses(), self.channels):
+                found = NodeStatus(is_leader(status), status.leader_address)
+        except WrongClusterError as error:
+            self._on_wrong_cluster(error)
+        done(found)
 
     # --- tasks -----------------------------------------------------------------------------
 
@@ -83,8 +92,14 @@ class Calls:
 class SessionCalls(Calls):
     """Also the calls of one session, which is opened under ``name``."""
 
-    def __init__(self, channels: Channels, name: str) -> None:
-        super().__init__(channels)
+    def __init__(
+        self,
+        channels: Channels,
+        addresses: Callable[[], Sequence[str]],
+        on_wrong_cluster: Callable[[WrongClusterError], object],
+        name: str,
+    ) -> None:
+        super().__init__(channels, addresses, on_wrong_cluster)
         self._name = name
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
@@ -130,7 +145,13 @@ _RETRY: Final = frozenset(
 
 #: Temporary causes for which a node refuses a command before it is in the log.
 _REFUSALS: Final = frozenset(
-    {FailureReason.NOT_LEADER, FailureReason.NO_QUORUM, FailureReason.BUSY, FailureReason.STOPPED}
+    {
+        FailureReason.NOT_LEADER,
+        FailureReason.NO_QUORUM,
+        FailureReason.BUSY,
+        FailureReason.STOPPED,
+        FailureReason.WRONG_CLUSTER,
+    }
 )
 
 #: How gRPC ends the call for a message above the limit of the sender or the receiver; both sizes follow.
@@ -154,6 +175,17 @@ def _is_too_large(error: grpc.RpcError) -> bool:
         return False
     metadata: Any = error.trailing_metadata()  # a tuple of pairs, which the stubs do not say
     return read_reason(metadata) is None
+
+
+def is_silence(error: grpc.aio.AioRpcError) -> bool:
+    """Whether gRPC has ended the call because the node could not be reached, or did not answer in time."""
+    unanswered = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
+    return error.code() in unanswered and read_reason(error.trailing_metadata()) is None
+
+
+def failure_text(address: str, error: grpc.aio.AioRpcError) -> str:
+    """What the node at ``address`` has said, or that it is silent: gRPC's text for that is about its own insides."""
+    return f"{address} does not answer" if is_silence(error) else str(error.details())
 
 
 def failure(error: grpc.aio.AioRpcError) -> CallFailure:

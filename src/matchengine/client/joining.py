@@ -101,18 +101,27 @@ class Joining:
         """The last committed entry; finds the new leader if there was an election."""
         deadline = self._clock() + PATIENCE_S
         while self._clock() < deadline:
-            addresses = [server.address for server in self._members.values()]
+            # The leader may run at another address than the members know.
+            addresses = list({self._leader, *(server.address for server in self._members.values())})
             found = await asyncio.gather(*map(self._stats, addresses))
             leading = [
                 (int(stats["term"]), address, int(stats["commit_index"]))
                 for address, stats in zip(addresses, found, strict=True)
-                if stats.get("state") == "Leader"
+                if stats.get("state") == "Leader" and await self._has_node(address)
             ]
             if leading:
                 _, self._leader, committed = max(leading)
                 return committed
             await asyncio.sleep(_PAUSE_S)
         raise MatchEngineError(f"the cluster has had no leader for {PATIENCE_S:.0f} s")
+
+    async def _has_node(self, leader: str) -> bool:
+        """Whether the new node is one of this leader's members, which tells it from the leader of another cluster."""
+        try:
+            servers = (await self._admin.configuration(leader)).servers
+        except grpc.aio.AioRpcError:
+            return False
+        return any((server.id, server.address) == (self._id, self._address) for server in servers)
 
     async def _stats(self, address: str) -> Mapping[str, str]:
         """What the node says about itself, on both engines and on HashiCorp Raft; empty if it does not answer."""

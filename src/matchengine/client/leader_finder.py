@@ -10,14 +10,13 @@ from typing import Final, TypeVar
 import grpc
 
 from matchengine.client.channel_pool import Channels
-from matchengine.client.contracts import ATTEMPT_S
-from matchengine.client.grpc_calls import Calls, may_retry, refusal
+from matchengine.client.cluster_check import learn_cluster, require_cluster, status_at
+from matchengine.client.grpc_calls import Calls, is_silence, may_retry, refusal
 from matchengine.client.leader_search import LeaderSearch, pause_s
+from matchengine.client.waiting import waiting
 from matchengine.config import check_address
 from matchengine.errors import NoLeaderError
-from matchengine.failures import read_reason
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from matchengine.failures import FailureReason, read_reason
 
 T = TypeVar("T")
 
@@ -64,17 +63,23 @@ class LeaderFinder:
     async def find(self, timeout_s: float) -> str:
         """The address of a node that leads now; raises NoLeaderError after ``timeout_s``."""
         found: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        calls = Calls(self._channels)
-        search = LeaderSearch(self.addresses, calls, self._hints)
+        calls = Calls(
+            self._channels,
+            lambda: search.known_addresses,
+            lambda error: None if found.done() else found.set_exception(error),
+        )
+        search: LeaderSearch = LeaderSearch(self.addresses, calls, self._hints)
         search.begin(lambda address: None if found.done() else found.set_result(address))
         try:
             async with asyncio.timeout(timeout_s):
-                return await found
+                leader = await found
         except TimeoutError:
             raise await no_leader(self.addresses, self._channels, timeout_s) from None
         finally:
             search.stop()
             calls.cancel()
+        await learn_cluster([*self.addresses, leader], self._channels)
+        return leader
 
 
 async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
@@ -86,13 +91,23 @@ async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: flo
 
 
 async def _describe(address: str, channels: Channels) -> str:
-    try:
-        status = await ClusterStub(channels.get(address)).Status(StatusRequest(), timeout=ATTEMPT_S)
-    except grpc.aio.AioRpcError:
-        return await channels.explain_silence(address) or f"{address} does not answer"
+    status = await status_at(address, channels)
+    if status is None:
+        return await _explain_silence(address, channels)
     if not status.last_index:
         return f"{address} belongs to no cluster yet; bootstrap it, or add it to a cluster"
+    if channels.cluster.id not in ("", status.cluster_id):
+        return f"{address} does not belong to cluster {channels.cluster.id}"
     return f"{address} is a {status.role} and knows {status.leader_address or 'no leader'}"
+
+
+async def _explain_silence(address: str, channels: Channels) -> str:
+    return await channels.explain_silence(address) or f"{address} does not answer"
+
+
+async def no_answer(addresses: Sequence[str], channels: Channels) -> str:
+    """Says that none of the nodes answers, with the reason where TLS is one."""
+    return "; ".join(await asyncio.gather(*(_explain_silence(address, channels) for address in addresses)))
 
 
 async def read_any(
@@ -104,27 +119,36 @@ async def read_any(
     """The first successful result of ``call``, which is tried on one node after the other for ``timeout_s``.
 
     RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError at the deadline.
+    WrongClusterError if the nodes are not of the client's cluster.
     """
-    deadline = asyncio.get_running_loop().time() + timeout_s
-    attempt = 0
-    told: grpc.aio.AioRpcError | None = None
-    while True:
-        address = addresses[attempt % len(addresses)]
-        attempt += 1
-        try:
-            return await call(channels.get(address))
-        except grpc.aio.AioRpcError as error:
-            if not may_retry(error):
-                raise refusal(error) from error
-            # An error that a running node reports says more than that another node is down.
-            told = error if told is None or _is_from_node(error) or not _is_from_node(told) else told
-            if asyncio.get_running_loop().time() >= deadline:
-                why = "" if _is_from_node(told) else await channels.explain_silence(address)
-                raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why or told.details()}") from error
-        if attempt % len(addresses) == 0:
-            await pause()
+    clock = asyncio.get_running_loop().time
+    deadline, attempt, told = clock() + timeout_s, 0, ""
+    with waiting(addresses, channels.cluster):
+        while True:
+            address = addresses[attempt % len(addresses)]
+            attempt += 1
+            try:
+                result = await call(channels.get(address))
+            except grpc.aio.AioRpcError as error:
+                await require_temporary(error, addresses, channels)
+                # An error that a running node reports says more than that another node is down.
+                told = told if is_silence(error) else str(error.details())
+                if clock() >= deadline:
+                    why = told or await no_answer(addresses, channels)
+                    raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
+            else:
+                # Once only: a cluster without an identity would otherwise be asked at every read.
+                if not channels.cluster.has_answered:
+                    await learn_cluster(addresses, channels)
+                return result
+            if attempt % len(addresses) == 0:
+                await pause()
 
 
-def _is_from_node(error: grpc.aio.AioRpcError) -> bool:
-    """Whether the status is from a node, not from gRPC."""
-    return read_reason(error.trailing_metadata()) is not None
+async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str], channels: Channels) -> None:
+    """Return if a read that has failed may be tried at another node; otherwise RefusedError or WrongClusterError."""
+    if not may_retry(error):
+        await learn_cluster(addresses, channels)  # another cluster refuses what the right one would answer
+        raise refusal(error) from error
+    if read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER:
+        await require_cluster(addresses, channels)

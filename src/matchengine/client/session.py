@@ -17,13 +17,22 @@ import grpc
 
 from matchengine import compat
 from matchengine.bundles import BundledStream, BundleError
-from matchengine.client.channel_pool import Channels, TlsPath
+from matchengine.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.client.cluster_check import learn_cluster
 from matchengine.client.command_queue import LoneCommand, MovedError
 from matchengine.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.client.failover import SessionDriver
 from matchengine.client.grpc_calls import Calls, SessionCalls, failure
 from matchengine.client.leader_finder import no_leader, parse_addresses
-from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, StoppedError, UnknownOutcomeError
+from matchengine.client.waiting import waiting
+from matchengine.errors import (
+    MatchEngineError,
+    NoLeaderError,
+    RefusedError,
+    StoppedError,
+    UnknownOutcomeError,
+    WrongClusterError,
+)
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
@@ -126,7 +135,7 @@ class ClientSession(Generic[C, A]):
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream or _Stream
-        self._calls = SessionCalls(channels, name)
+        self._calls = SessionCalls(channels, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, _Ticket[A]] = SessionDriver(addresses, self._calls, self)
         self._addresses = addresses
         self._room = asyncio.Semaphore(window)
@@ -170,7 +179,10 @@ class ClientSession(Generic[C, A]):
         return self.driver.commands.session_id
 
     async def open(self, timeout_s: float) -> None:
-        """Find the leader and open the session, if it is not open yet; raises NoLeaderError or SessionRefusedError."""
+        """Find the leader and open the session, if it is not open yet.
+
+        Raises NoLeaderError, SessionRefusedError or WrongClusterError.
+        """
         if self._loop is not None:
             self.require_open()
         async with self._opening:
@@ -186,8 +198,14 @@ class ClientSession(Generic[C, A]):
         self._opened = self._loop.create_future()
         self.driver.begin()
         try:
-            async with asyncio.timeout(timeout_s):
-                await self._opened
+            with waiting(self._addresses, self._calls.channels.cluster):
+                async with asyncio.timeout(timeout_s):
+                    await self._opened
+                await learn_cluster([*self._addresses, self.leader], self._calls.channels)
+        except WrongClusterError as error:
+            self._end(error)
+            await self.close()
+            raise
         except TimeoutError:
             self._stop()
             if self.session_id:
@@ -337,6 +355,10 @@ class ClientSession(Generic[C, A]):
         else:
             self._has_leader.clear()
 
+    def _end(self, error: MatchEngineError) -> None:
+        if not self.driver.is_over:
+            self.driver.end(error)
+
     def _stop(self) -> None:
         self.driver.stop()
         self._calls.cancel()
@@ -417,7 +439,7 @@ class SessionClient(Generic[C, A]):
     Use it as an async context manager, or call :meth:`open` and :meth:`close`.  ``addresses`` is
     ``"host:port,…"`` or a sequence; one that answers is enough.  ``window`` bounds the commands
     under way, ``timeout_s`` how long a call waits, or how long nothing may come of a long answer.
-    ``tls`` is the folder of a certificate (``docs/security.md``).
+    ``tls`` is the folder of a certificate (``docs/security.md``), ``cluster`` the one to which the client keeps.
     """
 
     def __init__(
@@ -430,10 +452,11 @@ class SessionClient(Generic[C, A]):
         window: int = WINDOW,
         tls: TlsPath = "",
         new_stream: NewStream | None = None,
+        cluster: ClusterIdentity | None = None,
     ) -> None:
         self.addresses = parse_addresses(addresses)
         self.timeout_s = timeout_s
-        self.channels = Channels(tls)
+        self.channels = Channels(tls, cluster=cluster)
         self.session = ClientSession(
             wire, self.addresses, self.channels, name=name, window=window, new_stream=new_stream
         )

@@ -121,6 +121,12 @@ class FeatureLevels:
         machine = self._node.machine
         return machine.levels.library if isinstance(machine, SessionMachine) else 0
 
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster at the last applied entry; empty if it has none."""
+        machine = self._node.machine
+        return machine.cluster_id if isinstance(machine, SessionMachine) else ""
+
     # --- the founder -----------------------------------------------------------------------
 
     @property
@@ -198,7 +204,7 @@ class FeatureLevels:
     # --- joining ---------------------------------------------------------------------------
 
     async def change_membership(self, change: ChangeMembership, begin: Callable[[], asyncio.Future[Outcome]]) -> Index:
-        """Start the change by ``begin()``, unless it adds a node that reports too low a level.
+        """Start the change by ``begin()``, unless it adds a node of another cluster, or with too low a level.
 
         Changes start in the order of the calls.
         """
@@ -211,16 +217,22 @@ class FeatureLevels:
         return (await changing).index
 
     async def _require_able(self, change: ChangeMembership) -> None:
-        """Raise RefusedError for a node with too low a level; one that does not answer may be added."""
+        """Raise RefusedError for a node of another cluster, or with too low a level; a silent one may be added."""
         if self._beginning is not None:
             await asyncio.wait([self._beginning])  # before it is applied, the levels look like those of an old cluster
         active = self.active
-        if active is None or active == Levels() or not self._node.is_leader:
-            return
-        if change.server_id == self._node.config.id:
+        if active is None or not self._node.is_leader or change.server_id == self._node.config.id:
             return
         answer = await ask_levels(change.address, ASK_S, self._node.tls)
-        if answer is not None and answer.id in ("", change.server_id) and not answer.newest.covers(active):
+        if answer is None:
+            return
+        if answer.cluster_id not in ("", self.cluster_id):
+            own = f"cluster {self.cluster_id}" if self.cluster_id else "this one"
+            raise RefusedError(
+                f"{change.address} belongs to another cluster, {answer.cluster_id}, not to {own}; "
+                "correct the address, or start a node with an empty data directory there"
+            )
+        if answer.id in ("", change.server_id) and not answer.newest.covers(active):
             raise RefusedError(
                 f"{change.server_id} at {change.address} executes feature levels up to {answer.newest}, and the "
                 f"cluster's is {active}; start it with a newer program"

@@ -111,10 +111,11 @@ class LeaderReader:
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """The id and the highest feature levels that a node reports; ``id`` may be empty."""
+    """The id, the highest feature levels and the cluster that a node reports; both ids may be empty."""
 
     id: str
     newest: Levels
+    cluster_id: str = ""
 
 
 async def ask_levels(address: str, timeout_s: float, tls: TlsFolder | None = None) -> Announcement | None:
@@ -128,7 +129,7 @@ async def ask_levels(address: str, timeout_s: float, tls: TlsFolder | None = Non
         except grpc.aio.AioRpcError as error:
             return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
     newest = status.newest_levels
-    return Announcement(status.id, Levels(newest.library, newest.machine))
+    return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id)
 
 
 async def ask_order_entry(address: str, timeout_s: float, tls: TlsFolder | None = None) -> str:

@@ -2,11 +2,13 @@
 
 The process holds ``lock`` as long as it runs.  ``node.json`` names the owner, and says whether the directory is
 complete. A directory becomes complete when all files have been created, before any of them has state.  From then on a
-missing file has been lost.
+missing file has been lost.  It also has the identity of the cluster, which a starting node needs before its state.
 """
 
 from __future__ import annotations
 
+import os
+import threading
 from pathlib import Path
 
 import msgspec
@@ -35,6 +37,7 @@ class _NodeFile(msgspec.Struct, omit_defaults=True):
     format: int
     node_id: str
     complete: bool | None = None
+    cluster_id: str = ""
 
 
 class DataDir:
@@ -45,6 +48,8 @@ class DataDir:
         self._fs = fs
         self._lock: int | None = lock
         self._owner = owner
+        #: Held while node.json is replaced, which must end before the directory is released.
+        self._writing = threading.Lock()
 
     @property
     def log_path(self) -> Path:
@@ -118,9 +123,23 @@ class DataDir:
 
     def complete(self) -> None:
         """Mark the directory complete: all files exist and are durable.  Older programs refuse it from now on."""
-        owner = _NodeFile(self._owner.engine, FORMAT_VERSION, self._owner.node_id, complete=True)
-        replace_file(self._fs, _node_file(self.path), _encode(owner))
-        self._owner = owner
+        self._change(format=FORMAT_VERSION, complete=True)
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the node's cluster; empty until it was kept."""
+        return self._owner.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """Write the identity of the node's cluster, on any thread; raises OSError."""
+        self._change(cluster_id=cluster_id)
+
+    def _change(self, **fields: object) -> None:
+        with self._writing:
+            owner = msgspec.structs.replace(self._owner, **fields)
+            if owner != self._owner and self._lock is not None:
+                replace_file(self._fs, _node_file(self.path), _encode(owner))
+                self._owner = owner
 
     @property
     def lock(self) -> int:
@@ -130,9 +149,15 @@ class DataDir:
 
     def close(self) -> None:
         """Release the lock."""
-        if self._lock is not None:
-            self._fs.close(self._lock)
-            self._lock = None
+        with self._writing:
+            if self._lock is not None:
+                self._fs.close(self._lock)
+                self._lock = None
+
+
+def is_used(path: Path) -> bool:
+    """Whether a node has been started on this directory."""
+    return os.path.exists(_node_file(path))
 
 
 def _node_file(path: Path) -> Path:

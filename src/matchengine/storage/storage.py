@@ -42,7 +42,7 @@ class Storage:
         self.stable = stable
         self.snapshots = snapshots
         self.peers = peers
-        self._data_dir = data_dir
+        self.data_dir = data_dir
         self._fuse = fuse
 
     def watch(self, failed: Callable[[StorageError], None]) -> None:
@@ -77,7 +77,7 @@ class Storage:
         """
         fresh = self.stable.load() in (HardState(), restored.hard_state)
         if not fresh or self.log.last_index or self.snapshots.newest():
-            raise DataDirError(f"{self._data_dir.path}: already holds a node's state; bootstrap an empty one only")
+            raise DataDirError(f"{self.data_dir.path}: already holds a node's state; bootstrap an empty one only")
         self.stable.save(restored.hard_state)
         self.log.append(restored.entries)
         self.log.sync()
@@ -108,7 +108,7 @@ class Storage:
     def close(self) -> None:
         """Release files and lock; writes that were not performed are lost."""
         self.log.close()
-        self._data_dir.close()
+        self.data_dir.close()
 
     def _change_log(self, write: Write) -> None:
         if write.reset is not None:
@@ -122,7 +122,7 @@ class Storage:
         covered = snapshot.index if snapshot is not None else 0
         if self.log.first_index > covered + 1:
             raise StorageError(
-                f"{self._data_dir.path}: the log begins with entry {self.log.first_index}, but the newest good "
+                f"{self.data_dir.path}: the log begins with entry {self.log.first_index}, but the newest good "
                 f"snapshot ends with entry {covered}; restore the missing snapshot from a copy, or {REJOIN}"
             )
         if snapshot is not None and self.log.first_index <= covered and not self._log_contains(snapshot):
@@ -136,7 +136,7 @@ class Storage:
     def _hard_state(self, state: HardState, snapshot: SnapshotMeta | None, entries: Sequence[Entry]) -> HardState:
         if entries and entries[-1].term > state.term:
             raise StorageError(
-                f"{self._data_dir.stable_path}: holds term {state.term}, but the log has entries of term "
+                f"{self.data_dir.stable_path}: holds term {state.term}, but the log has entries of term "
                 f"{entries[-1].term}; the record is missing or stale and the node could vote twice: {REJOIN}"
             )
         if snapshot is not None and snapshot.term > state.term:

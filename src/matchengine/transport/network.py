@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 import grpc
 import msgspec
 
+from matchengine.cluster_calls import for_cluster
 from matchengine.grpc_endpoints import peer_channel
 from matchengine.raft.messages import (
     AppendEntries,
@@ -72,7 +73,8 @@ class GrpcNetwork:
     """See :class:`~matchengine.replica.contracts.Network`.
 
     ``server_id`` and ``address`` are announced to peers.  ``open_snapshot(meta)`` gives the size
-    and the bytes of a snapshot; it and the iterator are used on other threads.
+    and the bytes of a snapshot; it and the iterator are used on other threads.  Calls name the cluster that
+    ``cluster_id`` returns, so that a node of another one refuses them.
     """
 
     def __init__(
@@ -83,7 +85,9 @@ class GrpcNetwork:
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
         tls: TlsFolder | None = None,
+        cluster_id: Callable[[], str] = str,
     ) -> None:
+        self._cluster_id = cluster_id
         self._tls = tls
         self._header = make_header(server_id, address)
         self._deadlines = _deadlines(timing)
@@ -120,7 +124,7 @@ class GrpcNetwork:
         if peer is not None:
             self._retire(to.id)
         self._retire_idle()
-        peer = _Peer(to, self._header, self._deadlines, self._open_snapshot, self._loop, self._tls)
+        peer = _Peer(to, self._header, self._deadlines, self._open_snapshot, self._loop, self._tls, self._cluster_id)
         self._peers[to.id] = peer
         return peer
 
@@ -152,6 +156,7 @@ class _Peer:
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
         tls: TlsFolder | None,
+        cluster_id: Callable[[], str],
     ) -> None:
         self.id = server.id
         self.address = address = server.address
@@ -161,7 +166,9 @@ class _Peer:
         self._deadlines = deadlines
         self._open_snapshot = open_snapshot
         self._loop = loop
-        self._channels = [peer_channel(address, deadlines.connect, tls, server.id) for _ in range(2)]
+        self._channels = [
+            for_cluster(peer_channel(address, deadlines.connect, tls, server.id), cluster_id) for _ in range(2)
+        ]
         self._stub, self._urgent = (RaftTransportStub(channel) for channel in self._channels)
         self.urgent_channel = self._channels[1]
         self._reachability = Reachability(server.id, address, deadlines.silence, loop.time)
