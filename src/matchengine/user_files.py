@@ -53,10 +53,10 @@ def read_toml(path: str | os.PathLike[str]) -> dict[str, Any]:
 
 
 def read_text(path: str | os.PathLike[str]) -> str:
-    """The text of a file; see :func:`read_bytes` and :func:`decode_text`."""
+    r"""The text of a file, whose lines end with ``\n``; see :func:`read_bytes` and :func:`decode_text`."""
     data = read_bytes(path)
     with _named(path):
-        return decode_text(data)
+        return io.StringIO(decode_text(data), newline=None).read()
 
 
 def read_bytes(path: str | os.PathLike[str]) -> bytes:

@@ -32,6 +32,7 @@ KEYS = [
     "fsync",
     "fsync_us",
     "kernel",
+    "rejections",
 ]
 
 
@@ -147,7 +148,7 @@ def test_lobster_has_no_expected_digest(tmp_path, capsys):
 
 
 def test_what_the_parser_refuses_is_a_usage_error(path, capsys):
-    for arguments in (["replay", path], ["replay", path, "--format", "csv", "--nodes", "0"], ["play"], ["--what"]):
+    for arguments in (["replay", path], ["replay", path, "--format", "itch", "--nodes", "0"], ["play"], ["--what"]):
         assert main(arguments) == 2
 
 

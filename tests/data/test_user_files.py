@@ -81,8 +81,8 @@ def test_what_cannot_be_unpacked_is_named(saved, monkeypatch):
 
 def test_toml_in_the_home_folder(saved, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    saved(b"\xef\xbb\xbfid = 1\r\n")
-    assert read_toml("~/file") == {"id": 1}
+    saved(b"\xef\xbb\xbfid = 1\r\nlog = 2\r")
+    assert read_toml("~/file") == {"id": 1, "log": 2}
     with pytest.raises(ValueError, match=r"file: not TOML: .*line 2"):
         read_toml(saved(b"\nid = ?"))
     with pytest.raises(ValueError, match="~/other: cannot be read: No such file"):

@@ -94,16 +94,14 @@ def test_the_digest_has_no_final_newline(recording, tmp_path):
     assert judged.trades == 0
 
 
-def test_an_empty_stream(recording, capsys):
-    path = recording([])
-    assert main(["replay", str(path), "--format", "flash", "--nodes", "0", "--json"]) == 0
-    result = json.loads(capsys.readouterr().out.splitlines()[-1])
-    assert (result["messages"], result["reports_sha256"]) == (0, hashlib.sha256(b"").hexdigest())
+def test_an_empty_stream_fails(recording, capsys):
+    assert main(["replay", str(recording([])), "--format", "flash", "--nodes", "0"]) == 2
+    assert "some.bin: the recording is empty" in capsys.readouterr().err
 
 
 def test_a_compressed_file_is_the_same(recording, tmp_path):
     path = recording([(NEW, 0, 0, 1, 1, 5)])
-    packed = tmp_path / "some.bin.xz"
+    packed = tmp_path / "any name"
     packed.write_bytes(lzma.compress(path.read_bytes()))
     assert load_flash(packed) == load_flash(path)
 
@@ -193,9 +191,7 @@ def test_a_damaged_or_missing_file_is_named(tmp_path):
     path.write_bytes(lzma.compress(stream([GOOD] * 1))[:-9])
     trailing = tmp_path / "trailing.bin.xz"
     trailing.write_bytes(lzma.compress(stream([GOOD])) + b"more")
-    plain = tmp_path / "plain.bin.xz"
-    plain.write_bytes(stream([GOOD]))
-    for name in (path, trailing, plain, tmp_path / "missing.bin", tmp_path):
+    for name in (path, trailing, tmp_path / "missing.bin", tmp_path):
         with pytest.raises(InputError, match="cannot be read"):
             load_flash(name)
 

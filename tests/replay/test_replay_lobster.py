@@ -65,6 +65,20 @@ def test_line_ends_do_not_matter(folder, capsys, end):
     assert (code, result["trades"]) == (0, 1)
 
 
+def test_a_day_as_a_spreadsheet_saves_it(folder, tmp_path):
+    place = tmp_path / "ABC_saved"
+    place.mkdir()
+    for name, text in (("Commands (1).CSV", COMMANDS), ("my_trades.txt", TRADES), ("book.tsv", BOOK)):
+        (place / name).write_text(f"A day\n\n{text.swapcase()}".replace(",", "\t"), "utf-16")
+    (place / "notebook with a message.txt").touch()
+    assert load_lobster(place) == load_lobster(folder())
+
+
+def test_a_column_can_be_ignored(folder, capsys):
+    code, result = replay(folder(COMMANDS.replace("origin", "desk")), capsys, "--ignore-column", "desk")
+    assert (code, result["trades"]) == (0, 1)
+
+
 def test_sequences_may_use_all_64_bits(folder, capsys):
     last = str(2**64 - 1)
     commands = COMMANDS.replace("\n6,", f"\n{2**64 - 2},").replace("\n9,", f"\n{last},")
@@ -121,17 +135,19 @@ def test_the_real_day_in_process(shared_data, capsys):
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("seq,time", "sequence,time", "commands.csv: line 1: the header"),
+        ("seq,time", "sequence,time", "commands.csv: line 1: there is no column seq in 'sequence,time"),
         ("NEW,11", "BUY,11", "line 2: command 'BUY' is not one of NEW"),
-        (",B,1000,50", ",X,1000,50", "line 2: side 'X' is not B or S"),
+        (",B,1000,50", ",X,1000,50", "line 2: side 'X' is not one of B, S"),
         (",B,1000,50", ",B,1000.5,50", "line 2: price '1000.5' is not an integer"),
-        (",B,1000,50", ",B,0,50", "line 2: price '0' is not an integer from 1"),
+        (",B,1000,50", ",B,0,50", "line 2: NEW needs a price above 0"),
+        (",B,1000,20", ",B,1000,", "line 4: REDUCE needs a qty above 0"),
+        ("IOC,9000000001", "IOC,9E+09", "line 5: order_id '9E+09' may have been rounded"),
+        ("origin", "hidden", "line 2: the column hidden is not supported"),
         (",B,1000,50", ",B,1000,-1", "line 2: qty '-1' is not an integer"),
         (",B,1000,50", ",B,1000," + "9" * 30, "line 2: qty '999"),
         (",B,1000,50,data", ",B,1000,50", "line 2: 7 cells instead of 8"),
         ("NEW,11", "NEW,9223372036854775808", "line 2: order_id '9223372036854775808'"),
         ("2,34200.2", "1,34200.2", "line 3: seq 1 is not above the previous one, 1"),
-        ("34200.1,NEW", "34200.\xb5,NEW", "not ASCII"),
     ],
 )
 def test_a_command_that_breaks_a_rule_is_named(folder, old, new, words):
@@ -145,14 +161,15 @@ def test_a_command_that_breaks_a_rule_is_named(folder, old, new, words):
     ("files", "words"),
     [
         ({"trades": TRADES.replace("9000000001", "x")}, "trades.csv: line 2: taker_id 'x'"),
-        ({"trades": ""}, "trades.csv: line 1: the header"),
+        ({"trades": ""}, "trades.csv: line 1: there is no column seq"),
         ({"book": BOOK.replace("2,1010", "2,a")}, "book.csv: line 2: ask_price_1 'a'"),
-        ({"book": BOOK.replace("bid_qty_2", "bid_qty_3")}, "book.csv: line 1: the header"),
-        ({"book": "seq\n"}, "book.csv: line 1: the header 'seq' is not 'seq,ask_price_1,"),
-        ({"book": ""}, "book.csv: line 1: the header '' is not 'seq,ask_price_1,"),
-        ({"book": "seq" + ",x" * 4004 + "\n"}, "book.csv: line 1: 1001 levels are above the limit of 1000"),
+        ({"book": BOOK.replace("bid_qty_2", "bid_qty_3")}, "book.csv: line 1: there is no column bid_qty_2"),
+        ({"book": "seq\n"}, "book.csv: line 1: there is no column ask_price_1"),
+        ({"book": "seq" + ",ask" * 4004 + "\n"}, "book.csv: line 1: 1001 levels are above the limit of 1000"),
+        ({"commands": COMMANDS.partition("\n9,")[0]}, "book.csv: line 3: seq 7 comes after the last of the 4 commands"),
+        ({"trades": TRADES + "10,1,2,3,4\n"}, "trades.csv: line 3: seq 10 comes after the last of the 5 commands"),
         ({"book": BOOK.replace("\n7,", "\n1,")}, "book.csv: line 3: seq 1 is not above the previous one, 2"),
-        ({"book": None}, "contains no book.csv or book.csv.xz"),
+        ({"book": None}, "nor the book.csv of a rearranged day"),
     ],
 )
 def test_other_files_that_break_a_rule_are_named(folder, files, words):

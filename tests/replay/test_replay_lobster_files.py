@@ -1,5 +1,6 @@
 """LOBSTER's own files, as downloaded: what they are translated to, and what is refused."""
 
+import gzip
 import json
 import random
 
@@ -188,9 +189,10 @@ def test_a_random_day_is_replayed_without_differences(tmp_path, capsys, monkeypa
     ("old", "new", "words"),
     [
         ("34200.1,1,21", "34200.1,8,21", "line 1: type '8' is not an integer from 1 to 7"),
-        ("50,1000,1\n", "50,1000,2\n", "line 1: direction '2' is not 1 or -1"),
+        ("50,1000,1\n", "50,1000,2\n", "line 1: direction '2' is not an integer from -1 to 1"),
+        ("50,1000,1\n", "50,1000,0\n", "line 1: order id 21, size 50, price 1000, direction 0: an event of type 1"),
         ("21,50,1000,1\n", "21,50\n", "line 1: 4 cells instead of 6"),
-        ("21,50,1000", "21,0,1000", "line 1: size '0' is not an integer from 1"),
+        ("21,50,1000", "21,0,1000", "line 1: order id 21, size 0, price 1000, direction 1: an event"),
         ("34200.6,1,22", "34200.6,1,21", "line 8: order 21 was submitted before"),
     ],
 )
@@ -201,15 +203,43 @@ def test_a_malformed_message_is_named(tmp_path, old, new, words):
     assert words in str(caught.value)
 
 
-def test_a_book_that_is_too_short_or_missing_is_named(tmp_path):
-    with pytest.raises(InputError, match=r"orderbook_2\.csv: has no line 8, but ABC_.* has"):
-        load_lobster(write(tmp_path / "day", books="".join(BOOKS.splitlines(keepends=True)[:-1])))
-    with pytest.raises(InputError, match=r"contains ABC_.*message_2\.csv, but not ABC_.*orderbook_2\.csv"):
-        load_lobster(write(tmp_path / "other", books=None))
+@pytest.mark.parametrize(
+    ("messages", "books", "words"),
+    [
+        (8, 7, "message_2.csv: has 8 rows, but ABC_2012-06-21_34200000_57600000_orderbook_2.csv has 7"),
+        (3, 8, "has 3 rows"),
+        (7, 6, "has 7 rows"),  # the last message is a halt, which needs no book
+        (0, 1, "has 0 rows"),
+        (0, 0, "the recording is empty"),
+    ],
+)
+def test_an_empty_or_truncated_day_fails(tmp_path, capsys, messages, books, words):
+    texts = ("".join(text.splitlines(keepends=True)[:rows]) for text, rows in ((MESSAGES, messages), (BOOKS, books)))
+    assert main(["replay", str(write(tmp_path / "day", *texts)), "--format", "lobster", "--nodes", "0"]) == 2
+    assert words in capsys.readouterr().err
+
+
+def test_a_level_with_a_size_needs_a_price(tmp_path):
+    with pytest.raises(InputError, match=r"orderbook_2\.csv: line 1: price -990 of a level with a size"):
+        load_lobster(write(tmp_path / "day", books=BOOKS.replace("990", "-990")))
+
+
+def test_the_expected_names_are_told(tmp_path):
+    with pytest.raises(InputError, match="with message and orderbook in their names"):
+        load_lobster(write(tmp_path / "day", books=None))
+
+
+def test_files_that_were_renamed_compressed_and_saved_again(tmp_path):
+    """Empty rows and titles in one file do not move its rows against those of the other."""
+    (tmp_path / "._abc_message.csv").write_bytes(b"\0\5")
+    messages = f"Time;Type;Id;Size;Price;Direction\n{MESSAGES.replace(',', ';').replace('.', ',')}"
+    (tmp_path / "abc_Message (1).CSV.gz").write_bytes(gzip.compress(messages.encode("utf-8-sig")))
+    (tmp_path / "order book.txt").write_text(BOOKS.replace("\n", ",\n\n").replace("1000", "1e3"), "utf-16")
+    assert load_lobster(tmp_path) == load_lobster(write(tmp_path / "day"))
 
 
 def test_two_days_in_one_folder_are_refused(tmp_path):
     folder = write(tmp_path / "day")
     (folder / NAME.format("message").replace("06-21", "06-22")).write_text(MESSAGES)
-    with pytest.raises(InputError, match="contains the messages of 2 days; use one folder for each day"):
+    with pytest.raises(InputError, match=r"contains both ABC_2012-06-21.* and ABC_2012-06-22.*; keep one day"):
         load_lobster(folder)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated
 
 from cyclopts import Parameter
 
@@ -15,7 +15,7 @@ from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
 from matchengine.kernel_build import require_fresh
 from matchengine.printable import json_line
-from matchengine.replay.replay import ReplayOptions, ReplayResult
+from matchengine.replay.replay import RecordingFormat, ReplayOptions, ReplayResult
 from matchengine.replay.replay import replay as run_replay
 
 
@@ -23,7 +23,7 @@ def replay(
     path: Path,
     /,
     *,
-    format: Literal["flash", "lobster"],  # noqa: A002 - the option's name
+    format: RecordingFormat,  # noqa: A002 - the option's name
     nodes: Whole,
     batch: Whole = 1000,
     kill_leader_at: str | None = None,
@@ -33,18 +33,19 @@ def replay(
     work_dir: Path | None = None,
     window: Whole = WINDOW,
     engine: ClusterEngine = ClusterEngine.MATCHENGINE,
+    ignore_column: Annotated[tuple[str, ...], Parameter(negative="")] = (),
 ) -> int:
     """Replay a recording of order flow and check the fills.
 
     Example: `matchengine replay normal.bin.xz --format flash --nodes 3 --kill-leader-at 0.3,0.7 --json`
 
-    Exit code 0: no differences; 1: differences; 2: invalid input; 3: the nodes failed.
+    Exit code 0: no differences; 1: differences; 2: invalid, empty or truncated input; 3: the nodes failed.
 
     Parameters
     ----------
     path
-        flash: a `.bin` file.  lobster: a folder with the message and orderbook files of one day as downloaded, or with
-        `commands.csv`, `trades.csv` and `book.csv`.  Files may be compressed with xz.
+        csv: a table of orders, as in docs/data.md.  flash: a `.bin` file.  lobster: a folder with the message and
+        orderbook files of one day, or with `commands.csv`, `trades.csv` and `book.csv`.  Files may be compressed.
     format
         Format of the recording.
     nodes
@@ -57,7 +58,7 @@ def replay(
     expect_sha256
         Expected SHA-256 of the report stream (flash).
     reports
-        Write the report stream (flash) or the fills (lobster) to this file.
+        Write the report stream (flash) or the fills (csv, lobster) to this file.
     json
         Print one JSON object as the last line.
     work_dir
@@ -66,12 +67,15 @@ def replay(
         Maximum number of batches in flight.
     engine
         Engine of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
+    ignore_column
+        Leave out this column of the orders, which would be refused otherwise. The option may be repeated.
 
     """
     require_fresh()
     try:
+        kills = _fractions(kill_leader_at)
         options = ReplayOptions(
-            path, format, nodes, batch, _fractions(kill_leader_at), expect_sha256, reports, work_dir, window, engine
+            path, format, nodes, batch, kills, expect_sha256, reports, work_dir, window, engine, ignore_column
         )
         result = run_replay(options, run)
     except InputError as error:
@@ -98,6 +102,9 @@ def _summary(result: ReplayResult) -> str:
     lines = [f"{result.messages:,} messages, {result.trades:,} trades in {result.seconds:.3f} s: {rate}"]
     if result.reports_sha256 is not None:
         lines.append(f"SHA-256 of the report stream: {result.reports_sha256}")
+    elif result.rejections is not None:
+        reasons = [f"{count:,} {reason}" for reason, count in result.rejections.items()]
+        lines.append(f"rejected commands: {', '.join(reasons) or 'none'}")
     else:
         lines.append(f"differences: {result.trade_differences} trades, {result.book_differences} cells of the book")
     for killed, (failover, in_flight) in enumerate(zip(result.failover_ms, result.in_flight_at_kill, strict=False), 1):

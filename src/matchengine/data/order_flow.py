@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from decimal import Decimal
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import pyarrow as pa
-from pyarrow import csv
 
 from matchengine.data.tables import DIGITS, decimals, joined, report_table
 from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.types import CommandType, Side, TimeInForce
-from matchengine.replay.flash import load_flash
+from matchengine.replay.flash import is_flash, load_flash
 from matchengine.replay.lobster import load_lobster
+from matchengine.replay.order_file import COLUMNS, contradiction, read_orders
+from matchengine.replay.source import read_recording
+from matchengine.replay.table_reader import is_remark
+from matchengine.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
@@ -31,27 +35,38 @@ _ACTIONS: Final = {
 }
 _SIDES: Final = {"buy": pb.SIDE_BUY, "sell": pb.SIDE_SELL}
 _TIMES_IN_FORCE: Final = {"gtc": pb.TIME_IN_FORCE_GTC, "ioc": pb.TIME_IN_FORCE_IOC}
-_COLUMNS: Final = ("action", "cl_ord_id", "side", "price", "quantity", "time_in_force")
 
 
-def order_flow(path: str | PathLike[str]) -> pa.Table:
+def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
     """The orders of a recording, one row for each command.
 
     ``path`` is a folder with a day of LOBSTER, a CSV file with the columns of this table, or a recording in the format
     of ``matchengine replay --format flash``.  The ids of recorded orders are one higher than there, because 0 is not an
-    id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.  Raises
-    ValueError or InputError for a malformed file.
+    id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
+
+    ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol`` and
+    ``account`` are kept.  A value in another column might change the order, and is refused, unless the column is a
+    remark such as ``time`` or ``note``, or in ``ignore``.  Raises InputError, a ValueError, for a malformed file.
     """
-    place = Path(path)
+    place = Path(expand_home(path))
+    ignore = [ignore] if isinstance(ignore, str) else ignore
     if place.is_dir():
-        return _table_of(load_lobster(place).workload)
+        return _table_of(load_lobster(place, ignore).workload)
     if ".csv" in place.suffixes:
-        return _read_csv(place)
-    return _table_of(load_flash(place).workload)
+        place.stat()  # callers expect FileNotFoundError for a missing table
+    content = read_recording(place)
+    if is_flash(content):
+        return _table_of(load_flash(place, content).workload)
+    return pa.table({name: _array(name, values) for name, values in read_orders(place, ignore, content).items()})
 
 
 def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:
-    """Send order flow to an instrument; returns the reports as ``executions`` has them, without times and sequences."""
+    """Send order flow to an instrument; returns the reports as ``executions`` has them, without times and sequences.
+
+    Raises ValueError before anything is sent if a row is for another symbol or account, or cannot be sent as it is.
+    """
+    _check_columns(orders, {"symbol": symbol, "account": account})
+    _check_rows(orders)
     tables = [report_table([])]
     for batch in orders.to_batches(max_chunksize=_BATCH):
         commands = [_command(row, symbol, account) for row in batch.to_pylist()]
@@ -74,7 +89,7 @@ def _table_of(workload: ReplayWorkload) -> pa.Table:
             workload.commands
         )
     ]
-    columns = zip(*rows, strict=True) if rows else [()] * len(_COLUMNS)
+    columns = zip(*rows, strict=True) if rows else [()] * len(COLUMNS)
     types = (
         pa.string(),
         pa.uint64(),
@@ -83,61 +98,53 @@ def _table_of(workload: ReplayWorkload) -> pa.Table:
         pa.decimal128(DIGITS, 0),
         pa.string(),
     )
-    return pa.table([pa.array(*each) for each in zip(columns, types, strict=True)], names=_COLUMNS)
+    return pa.table([pa.array(*each) for each in zip(columns, types, strict=True)], names=COLUMNS)
 
 
-def _read_csv(path: Path) -> pa.Table:
-    # By default, a price such as "nan" would be missing as well, which makes a market order.
-    texts = csv.ConvertOptions(
-        column_types=dict.fromkeys(_COLUMNS, pa.string()), strings_can_be_null=True, null_values=[""]
-    )
-    try:
-        rows = csv.read_csv(path, convert_options=texts)
-        missing = [name for name in _COLUMNS if name not in rows.column_names]
-        if missing:
-            raise ValueError(f"{path}: there is no column {missing[0]}")
-        for name, allowed in (("action", _ACTIONS.values()), ("side", _SIDES), ("time_in_force", _TIMES_IN_FORCE)):
-            _check(path, name, rows[name], {*allowed} if name == "action" else {*allowed, None})
-        if rows["cl_ord_id"].null_count:
-            raise ValueError(f"{path}: a row has no cl_ord_id")
-        rows = rows.select(_COLUMNS).set_column(1, "cl_ord_id", rows["cl_ord_id"].cast(pa.uint64()))
-        for place in (3, 4):
-            rows = rows.set_column(place, _COLUMNS[place], decimals(rows[_COLUMNS[place]].to_pylist()))
-    except pa.ArrowInvalid as error:
-        raise ValueError(f"{path}: {error}") from error
-    return rows
+def _array(name: str, values: list[Any]) -> pa.Array:
+    if name in ("price", "quantity"):
+        return decimals(values)
+    if name == "cl_ord_id" and not (values and isinstance(values[0], str)):
+        return pa.array(values, pa.uint64())
+    return pa.array(values, pa.uint32() if name == "account" else pa.string())
 
 
-def _check(path: Path, name: str, column: pa.ChunkedArray, allowed: set[str | None]) -> None:
-    wrong = [value for value in column.unique().to_pylist() if value not in allowed]
-    if wrong:
-        names = ", ".join(sorted(filter(None, allowed)))
-        raise ValueError(f"{path}: {name} {str(wrong[0] or '')[:40]!r} is not one of {names}")
+def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
+    for name, column in zip(orders.column_names, orders.columns, strict=True):
+        if name in destination:
+            for value in column.drop_null().unique().to_pylist():
+                if value != destination[name]:
+                    raise ValueError(
+                        f"orders: a row has the {name} {value!r}, but they are sent with {destination[name]!r}; "
+                        "filter the table, or drop the column"
+                    )
+        elif name not in COLUMNS and not is_remark(name) and column.null_count < len(column):
+            raise ValueError(f"orders: the column {name} is not supported, and might change the orders; drop it")
+
+
+def _check_rows(orders: pa.Table) -> None:
+    names = ("action", "side", "price", "quantity", "time_in_force")
+    # Most rows have the same values as another.
+    for row in orders.group_by([name for name in names if name in orders.column_names]).aggregate([]).to_pylist():
+        if problem := contradiction(*map(row.get, names)):
+            raise ValueError(f"orders: {', '.join(f'{name} {value}' for name, value in row.items())}: {problem}")
 
 
 def _command(row: dict[str, Any], symbol: str, account: int) -> pb.Command:
     """The command of a row; an order without a price is a market order."""
     command = pb.Command(account=account, symbol=symbol)
-    cl_ord_id = row["cl_ord_id"]
+    action, cl_ord_id = row["action"], row["cl_ord_id"]
     price, quantity = ("" if row[name] is None else format(row[name], "f") for name in ("price", "quantity"))
-    if row["action"] == "cancel":
-        command.cancel.orig_cl_ord_id = cl_ord_id
-    elif row["action"] == "reduce":
-        command.reduce.orig_cl_ord_id, command.reduce.quantity = cl_ord_id, quantity
-    elif row["action"] == "replace":
-        change = command.replace
-        change.orig_cl_ord_id, change.price, change.quantity = cl_ord_id, price, quantity
-        change.quantity_is_leaves = change.lose_place = True
-    else:
-        command.new_order.MergeFrom(
-            pb.NewOrder(
-                cl_ord_id=cl_ord_id,
-                symbol=symbol,
-                side=_SIDES.get(row["side"]),
-                ord_type=pb.ORD_TYPE_LIMIT if price else pb.ORD_TYPE_MARKET,
-                time_in_force=_TIMES_IN_FORCE["ioc" if not price else row["time_in_force"] or "gtc"],
-                price=price,
-                quantity=quantity,
-            )
-        )
+    target: Any = getattr(command, "new_order" if action == "new" else action)
+    field = "text_id" if isinstance(cl_ord_id, str) else "cl_ord_id"
+    setattr(target, field if action == "new" else f"orig_{field}", cl_ord_id)
+    if action == "new":
+        target.symbol, target.side, target.price, target.quantity = symbol, _SIDES[row["side"]], price, quantity
+        target.ord_type = pb.ORD_TYPE_LIMIT if price else pb.ORD_TYPE_MARKET
+        target.time_in_force = _TIMES_IN_FORCE[row.get("time_in_force") or ("gtc" if price else "ioc")]
+    elif action == "replace":
+        target.price, target.quantity = price, quantity
+        target.quantity_is_leaves = target.lose_place = True
+    elif action == "reduce":
+        target.quantity = quantity
     return command

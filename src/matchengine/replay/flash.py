@@ -54,9 +54,14 @@ class FlashOutcome(msgspec.Struct, frozen=True):
     sha256: str
 
 
-def load_flash(path: Path) -> FlashRecording:
-    """Read ``path`` (``.bin`` or ``.bin.xz``); raises InputError for a malformed file."""
-    content = read_recording(path)
+def is_flash(content: bytes) -> bool:
+    """Whether a file begins as a recording of this format."""
+    return int.from_bytes(content[:8], "little") == MAGIC
+
+
+def load_flash(path: Path, content: bytes | None = None) -> FlashRecording:
+    """Read ``path``, unless its ``content`` is given; raises InputError for a malformed file."""
+    content = read_recording(path) if content is None else content
     _check_header(path, content)
     sequences, commands = array("Q"), []
     previous = -1

@@ -6,8 +6,12 @@ Prices are in 1/10000 dollar.
 
 from __future__ import annotations
 
+import csv
+import math
+import re
 from array import array
-from collections.abc import Iterable, Iterator
+from bisect import bisect_right
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import zip_longest
 from pathlib import Path
 from typing import Final
@@ -16,34 +20,23 @@ import msgspec
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import (
-    MAX_INT64,
-    Side,
-)
-from matchengine.replay.cells import check_width, integer
+from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.replay.lobster_day import translate
-from matchengine.replay.lobster_files import find_files
-from matchengine.replay.packed_commands import cancel, limit_order, reduce
+from matchengine.replay.lobster_files import MAX_LEVELS, find_files
+from matchengine.replay.packed_commands import MAX_UINT64, cancel, limit_order, reduce
 from matchengine.replay.recorded_answers import RecordedAnswer, trades_of
 from matchengine.replay.reports_file import ReportsFile
-from matchengine.replay.source import read_table
+from matchengine.replay.source import find_file
+from matchengine.replay.table_reader import TableReader, column_key, one_of, optional
 from matchengine.replay.workload import BookRow, ReplayWorkload
 
 PRICE_DECIMALS: Final = 4
-MAX_LEVELS: Final = 1000
 
-_COMMANDS_HEADER: Final = [
-    "seq",
-    "time",
-    "command",
-    "order_id",
-    "side",
-    "price",
-    "qty",
-    "origin",
-]
-_TRADES_HEADER: Final = ["seq", "taker_id", "maker_id", "price", "qty"]
+_COMMANDS_HEADER: Final = ("seq", "command", "order_id", "side", "price", "qty")
+_TRADES_HEADER: Final = ("seq", "taker_id", "maker_id", "price", "qty")
 _SIDES: Final = {"B": Side.BUY, "S": Side.SELL}
+#: At the beginning of a name, before an underscore.
+_SYMBOL: Final = re.compile(rf"[A-Z0-9.]{{1,{MAX_SYMBOL_BYTES}}}(?=_|$)")
 
 
 class LobsterRecording(msgspec.Struct, frozen=True):
@@ -54,119 +47,102 @@ class LobsterRecording(msgspec.Struct, frozen=True):
     trades: tuple[tuple[int, ...], ...]
 
 
-def load_lobster(folder: Path) -> LobsterRecording:
-    """Read ``folder``; raises InputError for a malformed file."""
+def load_lobster(folder: Path, ignore: Collection[str] = ()) -> LobsterRecording:
+    """Read ``folder``, without the columns ``ignore`` of its commands; raises InputError for a malformed file."""
     if not folder.is_dir():
-        raise InputError(f"{folder}: is not a folder, which the lobster format requires")
-    files = find_files(folder)
-    if files is not None:
+        raise InputError(f"{folder}: is not a folder, which the lobster format requires; unpack an archive first")
+    if files := find_files(folder):
         day = translate(files)
-        workload = ReplayWorkload(files.symbol[:MAX_SYMBOL_BYTES], PRICE_DECIMALS, day.commands, day.books)
+        workload = ReplayWorkload(_symbol(files.messages.stem), PRICE_DECIMALS, day.commands, day.books)
         return LobsterRecording(workload, day.sequences, day.trades)
-    sequences, commands = _load_commands(folder)
-    books = tuple(_load_books(folder, sequences))
-    symbol = folder.name.partition("_")[0].upper()
-    if not symbol.isalnum() or not symbol.isascii() or len(symbol) > MAX_SYMBOL_BYTES:
-        symbol = "LOBSTER"
-    return LobsterRecording(
-        ReplayWorkload(symbol, PRICE_DECIMALS, commands, books),
-        sequences,
-        tuple(_load_trades(folder)),
-    )
+    sequences, commands = _load_commands(_table(folder, "commands", _COMMANDS_HEADER), ignore)
+    books = tuple(_load_books(_table(folder, "book", ("seq",)), sequences))
+    trades = tuple(_load_trades(_table(folder, "trades", _TRADES_HEADER), sequences))
+    return LobsterRecording(ReplayWorkload(_symbol(folder.name), PRICE_DECIMALS, commands, books), sequences, trades)
 
 
-def _load_commands(folder: Path) -> tuple[array[int], bytes]:
-    path, rows = read_table(folder, "commands")
-    _check_header(path, next(rows, (1, []))[1], _COMMANDS_HEADER)
+def _symbol(name: str) -> str:
+    found = _SYMBOL.match(name.upper())
+    return found[0] if found else "LOBSTER"
+
+
+def _table(folder: Path, stem: str, required: Sequence[str]) -> TableReader:
+    path = find_file(folder, rf"{stem}\.csv", rf"{stem}\.csv\.xz", rf"(.*[\W_])?{stem}([\W_].*)?")
+    if path is None:
+        raise InputError(
+            f"{folder}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
+            f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day"
+        )
+    return TableReader(path, required)
+
+
+def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[int], bytes]:
+    columns = {
+        "seq": table.integer(0, MAX_UINT64),
+        "command": one_of("NEW", "REDUCE", "CANCEL", "IOC"),
+        "order_id": table.integer(0, MAX_INT64, is_id=True),
+        "side": one_of(*_SIDES),
+        "price": optional(table.integer(0, MAX_INT64)),
+        "qty": optional(table.integer(0, MAX_INT64)),
+    }
     sequences, commands = array("Q"), []
     previous = -1
-    for number, cells in rows:
-        place = f"{path}: line {number}"
-        check_width(place, cells, len(_COMMANDS_HEADER))
-        previous = _rising(place, cells[0], previous)
-        sequences.append(previous)
-        commands.append(_command(place, cells))
+    for seq, kind, order_id, side, price, quantity in table.rows(columns, ignore):
+        previous = _rising(table, seq, previous)
+        sequences.append(seq)
+        if kind == "CANCEL":
+            commands.append(cancel(order_id))
+        elif not quantity:
+            raise table.error(f"{kind} needs a qty above 0")
+        elif kind == "REDUCE":
+            commands.append(reduce(order_id, quantity))
+        elif not price:
+            raise table.error(f"{kind} needs a price above 0")
+        else:
+            commands.append(limit_order(order_id, _SIDES[side], price, quantity, ioc=kind == "IOC"))
     return sequences, b"".join(commands)
 
 
-def _command(place: str, cells: list[str]) -> bytes:
-    """The packed command of one row."""
-    _, _, kind, raw_id, raw_side, raw_price, raw_quantity, _ = cells
-    side = _SIDES.get(raw_side)
-    if side is None:
-        raise InputError(f"{place}: side {raw_side!r} is not B or S")
-    order_id = integer(place, "order_id", raw_id, 0, 2**63 - 1)
-    if kind == "CANCEL":
-        return cancel(order_id)
-    quantity = integer(place, "qty", raw_quantity, 1, MAX_INT64)
-    if kind == "REDUCE":
-        return reduce(order_id, quantity)
-    if kind not in ("NEW", "IOC"):
-        raise InputError(f"{place}: command {kind!r} is not one of NEW, REDUCE, CANCEL, IOC")
-    price = integer(place, "price", raw_price, 1, MAX_INT64)
-    return limit_order(order_id, side, price, quantity, ioc=kind == "IOC")
+def _load_trades(table: TableReader, sequences: array[int]) -> Iterator[tuple[int, ...]]:
+    columns = {name: table.integer(0, MAX_UINT64, is_id=name.endswith("_id")) for name in _TRADES_HEADER}
+    for trade in table.rows(columns, ignore=table.first):
+        _check_reached(table, trade[0], sequences)
+        yield trade
 
 
-def _load_trades(folder: Path) -> Iterator[tuple[int, ...]]:
-    path, rows = read_table(folder, "trades")
-    _check_header(path, next(rows, (1, []))[1], _TRADES_HEADER)
-    for number, cells in rows:
-        place = f"{path}: line {number}"
-        check_width(place, cells, len(_TRADES_HEADER))
-        named = zip(_TRADES_HEADER[1:], cells[1:], strict=True)
-        yield _sequence(place, cells[0]), *(integer(place, name, cell, 0, MAX_INT64) for name, cell in named)
-
-
-def _load_books(folder: Path, sequences: array[int]) -> Iterator[BookRow]:
-    path, rows = read_table(folder, "book")
-    number, header = next(rows, (1, []))
-    levels = max(1, (len(header) - 1) // 4)
+def _load_books(table: TableReader, sequences: array[int]) -> Iterator[BookRow]:
+    named = sum(column_key(name).startswith(("ask", "bid")) for name in table.first)
+    levels = max(1, math.ceil(named / 4))
     if levels > MAX_LEVELS:
-        raise InputError(f"{path}: line {number}: {levels} levels are above the limit of {MAX_LEVELS}")
-    _check_header(path, header, _book_header(levels))
-    previous, position = -1, 0
-    for number, cells in rows:
-        place = f"{path}: line {number}"
-        check_width(place, cells, len(header))
-        previous = _rising(place, cells[0], previous)
-        while position < len(sequences) and sequences[position] <= previous:
-            position += 1
-        values = [
-            None if cell == "" else integer(place, name, cell, 0, MAX_INT64)
-            for name, cell in zip(header[1:], cells[1:], strict=True)
-        ]
+        raise table.error(f"{levels} levels are above the limit of {MAX_LEVELS}")
+    columns = {"seq": table.integer(0, MAX_UINT64)} | {
+        f"{side}_{what}_{level}": optional(table.integer(0, MAX_INT64))
+        for level in range(1, levels + 1)
+        for side in ("ask", "bid")
+        for what in ("price", "qty")
+    }
+    table.require(columns)
+    previous = -1
+    for seq, *values in table.rows(columns, ignore=table.first):
+        previous = _rising(table, seq, previous)
+        _check_reached(table, seq, sequences)
         yield BookRow(
-            position,
-            previous,
+            bisect_right(sequences, seq),
+            seq,
             tuple(zip(values[0::4], values[1::4], strict=True)),
             tuple(zip(values[2::4], values[3::4], strict=True)),
         )
 
 
-def _book_header(levels: int) -> list[str]:
-    sides = [
-        f"{side}_{what}_{level}"
-        for level in range(1, levels + 1)
-        for side in ("ask", "bid")
-        for what in ("price", "qty")
-    ]
-    return ["seq", *sides]
-
-
-def _check_header(path: Path, cells: list[str], wanted: list[str]) -> None:
-    if cells != wanted:
-        raise InputError(f"{path}: line 1: the header {','.join(cells)!r} is not {','.join(wanted)!r}")
-
-
-def _sequence(place: str, cell: str) -> int:
-    return integer(place, "seq", cell, 0, 2**64 - 1)
-
-
-def _rising(place: str, cell: str, previous: int) -> int:
-    seq = _sequence(place, cell)
+def _rising(table: TableReader, seq: int, previous: int) -> int:
     if seq <= previous:
-        raise InputError(f"{place}: seq {seq} is not above the previous one, {previous}")
+        raise table.error(f"seq {seq} is not above the previous one, {previous}")
     return seq
+
+
+def _check_reached(table: TableReader, seq: int, sequences: array[int]) -> None:
+    if not sequences or seq > sequences[-1]:
+        raise table.error(f"seq {seq} comes after the last of the {len(sequences)} commands; their file is truncated")
 
 
 def lobster_trades(recording: LobsterRecording, answers: Iterable[RecordedAnswer]) -> list[tuple[int, ...]]:
@@ -202,8 +178,6 @@ def _side_differences(wanted: tuple[tuple[int | None, int | None], ...], found: 
     return differences
 
 
-def write_trades(trades: Iterable[tuple[int, ...]], reports: ReportsFile) -> None:
+def write_trades(trades: Iterable[Sequence[object]], reports: ReportsFile) -> None:
     """Write the fills in the format of ``trades.csv``."""
-    reports.write(",".join(_TRADES_HEADER) + "\n")
-    for trade in trades:
-        reports.write(",".join(map(str, trade)) + "\n")
+    csv.writer(reports, lineterminator="\n").writerows([_TRADES_HEADER, *trades])

@@ -23,10 +23,10 @@ from matchengine.exchange.types import Side
 from matchengine.replay.lobster_files import (
     MAX_ORDER_ID,
     BookLevels,
+    LobsterBooks,
     LobsterFiles,
     LobsterMessage,
     MessageKind,
-    read_books,
     read_messages,
 )
 from matchengine.replay.packed_commands import cancel, limit_order, reduce
@@ -51,28 +51,20 @@ class LobsterDay(NamedTuple):
 
 def translate(files: LobsterFiles) -> LobsterDay:
     """Read and translate one day; raises InputError for a malformed file."""
-    messages = [*read_messages(files.messages)]
-    _check_submissions(files, messages)
-    translator = _Translator(messages, files.levels)
-    books = read_books(files)
-    for _, group in groupby(messages, key=_cause):
-        events = [*group]
-        book = next((book for book in books if book[0] == events[-1].line), None)
-        if book is None:
-            raise InputError(f"{files.books}: has no line {events[-1].line}, but {files.messages.name} has")
-        translator.take(events, book[1:])
+    messages, count = read_messages(files.messages)
+    books = LobsterBooks(files.books)
+    translator = _Translator(messages, books.levels)
+    groups = {events[-1].line: events for events in ([*group] for _, group in groupby(messages, key=_cause))}
+    line = 0
+    for line, book in enumerate(books, 1):
+        if line in groups:
+            translator.take(groups[line], book)
+    if line != count:
+        raise InputError(
+            f"{files.messages}: has {count} rows, but {files.books.name} has {line}; "
+            "one of them is truncated, or of another day"
+        )
     return translator.result()
-
-
-def _check_submissions(files: LobsterFiles, messages: Sequence[LobsterMessage]) -> None:
-    seen: set[int] = set()
-    for message in messages:
-        if message.kind is MessageKind.SUBMISSION:
-            if message.order_id in seen:
-                raise InputError(
-                    f"{files.messages}: line {message.line}: order {message.order_id} was submitted before"
-                )
-            seen.add(message.order_id)
 
 
 def _cause(message: LobsterMessage) -> tuple[object, ...]:

@@ -15,6 +15,7 @@ from matchengine.replay.workload import ACCOUNT, INSTRUMENT_NUMBER
 MAX_UINT64: Final = 2**64 - 1
 _GTC: Final = OrdType.LIMIT | TimeInForce.GTC << 4
 _IOC: Final = OrdType.LIMIT | TimeInForce.IOC << 4
+_MARKET: Final = OrdType.MARKET | TimeInForce.IOC << 4
 _REENTRY: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
 
 
@@ -22,6 +23,11 @@ def limit_order(order_id: int, side: Side, price: int, quantity: int, *, ioc: bo
     """A new limit order."""
     how = _IOC if ioc else _GTC
     return COMMAND.pack(CommandType.NEW, side, how, 0, INSTRUMENT_NUMBER, ACCOUNT, 0, order_id + 1, 0, price, quantity)
+
+
+def market_order(order_id: int, side: Side, quantity: int) -> bytes:
+    """A new market order."""
+    return COMMAND.pack(CommandType.NEW, side, _MARKET, 0, INSTRUMENT_NUMBER, ACCOUNT, 0, order_id + 1, 0, 0, quantity)
 
 
 def cancel(order_id: int) -> bytes:
@@ -34,9 +40,10 @@ def reduce(order_id: int, quantity: int) -> bytes:
     return _amend(CommandType.REDUCE, order_id, quantity=quantity)
 
 
-def reenter(order_id: int, price: int, quantity: int) -> bytes:
-    """Re-insert an order with ``quantity`` open, at the end of the queue."""
-    return _amend(CommandType.REPLACE, order_id, flags=_REENTRY, price=price, quantity=quantity)
+def reenter(order_id: int, price: int | None, quantity: int | None) -> bytes:
+    """Re-insert an order with ``quantity`` open, at the end of the queue.  None leaves a value as it is."""
+    flags = _REENTRY | OrderFlag.KEEP_PRICE * (price is None) | OrderFlag.KEEP_QUANTITY * (quantity is None)
+    return _amend(CommandType.REPLACE, order_id, flags=flags, price=price or 0, quantity=quantity or 0)
 
 
 def _amend(kind: CommandType, order_id: int, *, flags: int = 0, price: int = 0, quantity: int = 0) -> bytes:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 import msgspec
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.layout import ANSWER_HEADER, KIND_ORDERS, REPORT, VERSION
-from matchengine.exchange.types import ExecType
+from matchengine.exchange.types import ExecType, Reason
 
 
 class AnswerError(MatchEngineError):
@@ -29,6 +30,12 @@ def reports_of(answers: Iterable[RecordedAnswer]) -> Iterator[tuple[int, tuple[i
         _check(packed)
         for report in REPORT.iter_unpack(memoryview(packed)[ANSWER_HEADER.size :]):
             yield start + report[4], report
+
+
+def rejections_of(answers: Iterable[RecordedAnswer]) -> dict[str, int]:
+    """How many commands were rejected, by reason."""
+    kinds = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
+    return dict(Counter(Reason(report[3]).name for _, report in reports_of(answers) if report[0] in kinds))
 
 
 def _check(packed: bytes) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any, Final, Literal
 
@@ -18,12 +19,14 @@ from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replay.flash import judge_flash, load_flash
 from matchengine.replay.lobster import load_lobster, lobster_trades, trade_differences, write_trades
+from matchengine.replay.order_file import load_orders, order_trades
 from matchengine.replay.plan import ReplayPlan, make_plan
-from matchengine.replay.reports_file import open_reports
+from matchengine.replay.recorded_answers import rejections_of
+from matchengine.replay.reports_file import ReportsFile, open_reports
 from matchengine.replay.run import ClusterRun, RunOutcome, run_in_process
 from matchengine.replay.workload import ReplayWorkload
 
-RecordingFormat = Literal["flash", "lobster"]
+RecordingFormat = Literal["csv", "flash", "lobster"]
 NODES: Final = (0, 1, 3)
 MIN_WINDOW: Final = 16
 MAX_WINDOW: Final = 512
@@ -43,6 +46,7 @@ class ReplayOptions(msgspec.Struct, frozen=True):
     work_dir: Path | None = None
     window: int = WINDOW
     engine: ClusterEngine = ClusterEngine.MATCHENGINE
+    ignored_columns: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.nodes not in NODES:
@@ -72,7 +76,7 @@ class ReplayOptions(msgspec.Struct, frozen=True):
         if self.expect_sha256 is None:
             return
         if self.format != "flash":
-            raise InputError("--expect-sha256 is for the flash format; a lobster folder contains the expected fills")
+            raise InputError(f"--expect-sha256 is for the flash format, not for {self.format}")
         if not _SHA256.fullmatch(self.expect_sha256.lower()):
             raise InputError(f"--expect-sha256 {self.expect_sha256[:80]!r} is not 64 hexadecimal digits")
 
@@ -110,6 +114,8 @@ class ReplayResult(msgspec.Struct, frozen=True):
     fsync: bool
     fsync_us: float | None
     kernel: Literal["compiled", "plain"]
+    #: How many commands were rejected, by reason.
+    rejections: dict[str, int] | None
 
     def problems(self, expect_sha256: str | None) -> list[str]:
         """A description of each difference."""
@@ -135,34 +141,51 @@ def replay(options: ReplayOptions, runner: Runner) -> ReplayResult:
     """Run one replay.  Raises InputError for an invalid recording, ClusterError if the nodes fail."""
     if options.format == "flash":
         return _replay_flash(options, runner)
+    if options.format == "csv":
+        return _replay_csv(options, runner)
     return _replay_lobster(options, runner)
 
 
 def _replay_flash(options: ReplayOptions, runner: Runner) -> ReplayResult:
     recording = load_flash(options.path)
-    with open_reports(options.reports) as reports:
-        outcome = _run(options, runner, recording.workload)
+    with _run(options, runner, recording.workload) as (outcome, reports):
         judged = judge_flash(recording, outcome.answers, reports)
-    return _result(options, recording.workload, outcome, judged.trades, judged.sha256, None, None)
+    return _result(options, recording.workload, outcome, judged.trades, sha256=judged.sha256)
 
 
 def _replay_lobster(options: ReplayOptions, runner: Runner) -> ReplayResult:
-    recording = load_lobster(options.path)
-    with open_reports(options.reports) as reports:
-        outcome = _run(options, runner, recording.workload)
+    recording = load_lobster(options.path, options.ignored_columns)
+    with _run(options, runner, recording.workload) as (outcome, reports):
         trades = lobster_trades(recording, outcome.answers)
         if reports is not None:
             write_trades(trades, reports)
     different = trade_differences(recording.trades, trades)
-    return _result(options, recording.workload, outcome, len(trades), None, different, outcome.book_differences)
+    return _result(options, recording.workload, outcome, len(trades), trades_differ=different)
 
 
-def _run(options: ReplayOptions, runner: Runner, workload: ReplayWorkload) -> RunOutcome:
+def _replay_csv(options: ReplayOptions, runner: Runner) -> ReplayResult:
+    workload, ids = load_orders(options.path, options.ignored_columns)
+    with _run(options, runner, workload) as (outcome, reports):
+        trades = order_trades(workload, ids, outcome.answers)
+        if reports is not None:
+            write_trades(trades, reports)
+    return _result(options, workload, outcome, len(trades), rejections=rejections_of(outcome.answers))
+
+
+@contextlib.contextmanager
+def _run(
+    options: ReplayOptions, runner: Runner, workload: ReplayWorkload
+) -> Iterator[tuple[RunOutcome, ReportsFile | None]]:
+    """The outcome of the run, and the file for its reports, which is open before the run begins."""
+    if not workload.messages:
+        raise InputError(f"{options.path}: the recording is empty; there is nothing to replay")
     mixed = options.engine == ClusterEngine.MIXED
     plan = make_plan(workload, options.batch, options.kill_leader_at, options.window, handover=mixed)
-    if not options.nodes:
-        return run_in_process(workload, plan)
-    return runner(_run_on_nodes(options, workload, plan))
+    with open_reports(options.reports) as reports:
+        yield (
+            runner(_run_on_nodes(options, workload, plan)) if options.nodes else run_in_process(workload, plan),
+            reports,
+        )
 
 
 async def _run_on_nodes(options: ReplayOptions, workload: ReplayWorkload, plan: ReplayPlan) -> RunOutcome:
@@ -184,9 +207,10 @@ def _result(
     workload: ReplayWorkload,
     outcome: RunOutcome,
     trades: int,
-    sha256: str | None,
-    trades_differ: int | None,
-    cells_differ: int | None,
+    *,
+    sha256: str | None = None,
+    trades_differ: int | None = None,
+    rejections: dict[str, int] | None = None,
 ) -> ReplayResult:
     seconds = outcome.seconds
     return ReplayResult(
@@ -197,7 +221,7 @@ def _result(
         trades=trades,
         reports_sha256=sha256,
         trade_differences=trades_differ,
-        book_differences=cells_differ,
+        book_differences=None if trades_differ is None else outcome.book_differences,
         state_hashes=outcome.state_hashes,
         seconds=round(seconds, 6),
         messages_per_second=round(workload.messages / seconds, 1) if seconds else 0.0,
@@ -208,4 +232,5 @@ def _result(
         fsync=options.nodes > 0,
         fsync_us=outcome.fsync_us,
         kernel="compiled" if IS_COMPILED else "plain",
+        rejections=rejections,
     )

@@ -14,6 +14,7 @@ from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess
 from matchengine.errors import ClusterError
+from matchengine.exchange.decimals import format_units
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 from matchengine.replay.leaders import Leaders
@@ -113,8 +114,8 @@ class ClusterRun:
         self._killer.look()
 
     async def _add_instrument(self) -> None:
-        tick = "1" if not self._workload.price_decimals else f"0.{'1'.zfill(self._workload.price_decimals)}"
-        created = await self._client.add_instrument(self._workload.symbol, tick, "1")
+        tick, lot = format_units(1, self._workload.price_decimals), format_units(1, self._workload.quantity_decimals)
+        created = await self._client.add_instrument(self._workload.symbol, tick, lot)
         if created.instrument != INSTRUMENT_NUMBER:
             raise ClusterError(f"the instrument could not be created: {created.reason or Reason.NONE.name}")
 

@@ -37,6 +37,7 @@ class ReplayWorkload(msgspec.Struct, frozen=True):
     price_decimals: int
     commands: bytes
     books: tuple[BookRow, ...] = ()
+    quantity_decimals: int = 0
 
     @property
     def messages(self) -> int:
@@ -49,9 +50,9 @@ class ReplayWorkload(msgspec.Struct, frozen=True):
         return max((len(row.asks) for row in self.books), default=0)
 
     def instrument_batch(self) -> bytes:
-        """The packed batch that creates the instrument: tick size one unit of the last decimal, lot size 1."""
-        definition = INSTRUMENT.pack(self.price_decimals, 0, len(self.symbol), 0, 1, 1) + self.symbol.encode()
-        return BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + definition
+        """The packed batch that creates the instrument: tick and lot are one unit of the last decimal."""
+        definition = INSTRUMENT.pack(self.price_decimals, self.quantity_decimals, len(self.symbol), 0, 1, 1)
+        return BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + definition + self.symbol.encode()
 
     def batch(self, start: int, end: int) -> bytes:
         """The packed batch of the messages from ``start`` to ``end``, exclusive."""
