@@ -52,6 +52,7 @@ from matchengine.raft.messages import (
 from matchengine.raft.types import Configuration, Entry, HardState, Server, SnapshotMeta, Suffrage
 from matchengine.replay.flash import HEADER, MAGIC, RECORD, load_flash
 from matchengine.replay.lobster import load_lobster
+from matchengine.replay.order_file import load_orders
 from matchengine.security.identity import parse_identity
 from matchengine.service.batches import check_orders
 from matchengine.service.instruments import pack_instrument
@@ -651,6 +652,17 @@ def _lobster_files(data: bytes) -> None:
     _engine().execute(_batch_of(recording.workload.commands), 3)
 
 
+def _order_file(data: bytes) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        (Path(folder) / "orders").write_bytes(data)
+        workload, _ = load_orders(Path(folder) / "orders")
+    _read_answer(_engine().execute(_batch_of(workload.commands), 3))
+
+
+_ORDER_FILE = (
+    b'Orders\naction;cl_ord_id;side;price;quantity;account;note\nnew;A-1;buy;10,25;1e1;7;"a;b"\nreplace;A-1;;11;;;\n'
+    b"reduce;A-1;;;0.5;;\nnew;2;sell;;3;7;\ncancel;A-1;;;;;\n"
+)
 _FLASH = HEADER.pack(MAGIC, 1, 3) + b"".join(
     RECORD.pack(kind, kind % 2, 0, 0, 10, kind, 5, 100, 0) for kind in range(3)
 )
@@ -787,6 +799,7 @@ DECODERS: dict[str, Decoder] = {
     "flash recording": Decoder(_flash("x.bin"), (InputError,), (_FLASH,)),
     "compressed recording": Decoder(_flash("x.bin.xz"), (InputError,), (lzma.compress(_FLASH),)),
     "lobster recording": Decoder(_lobster, (InputError,), (_LOBSTER,)),
+    "order file": Decoder(_order_file, (InputError,), (_ORDER_FILE,)),
     "lobster files": Decoder(_lobster_files, (InputError,), (_LOBSTER_FILES,)),
     "targets": Decoder(_targets, (ValueError,), (b"multi:///host:1,[::1]:22, 10.0.0.1:65535",)),
 }

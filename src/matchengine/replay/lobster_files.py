@@ -65,7 +65,7 @@ def find_files(folder: Path) -> LobsterFiles | None:
         return None
     name = messages.name.lower().replace("message", "orderbook")
     books = find_file(folder, re.escape(name), r".*order.?book.*")
-    return books and LobsterFiles(messages, books)
+    return LobsterFiles(messages, books) if books else None
 
 
 def read_messages(path: Path) -> tuple[list[LobsterMessage], int]:
