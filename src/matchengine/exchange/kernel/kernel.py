@@ -139,13 +139,13 @@ class Kernel:
             return None
         return self.finish()[0], self.take_updates()
 
-    def own_reports(self, at: i64) -> OwnReports | None:
+    def own_reports(self, at: i64, granted: list[tuple[int, int]] | None = None) -> OwnReports | None:
         """What picks the sender's reports, after a batch whose records begin at ``at``; None if it gets them all."""
         self._require_sound()
         batch = self._books.batch
         # Rules are set by operators, who may see all accounts.
-        is_screened = self._books.rules.hides_others and batch[1] != KIND_RULES
-        return OwnReports(batch, at, self._books.rules) if is_screened else None
+        is_screened = (self._books.rules.hides_others or granted is not None) and batch[1] != KIND_RULES
+        return OwnReports(batch, at, self._books.rules, granted) if is_screened else None
 
     def reasons(self) -> list[int]:
         """How many reports have had each reason."""

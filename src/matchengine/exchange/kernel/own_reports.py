@@ -1,4 +1,4 @@
-"""What the sender of a batch is told in anonymous instruments: only what happens to orders of its own."""
+"""What the sender of a batch is told about the orders of others."""
 
 from __future__ import annotations
 
@@ -14,13 +14,15 @@ from matchengine.exchange.kernel.instrument_rules import InstrumentRules
 
 @final
 class OwnReports:
-    """Picks the reports about orders of the account that their command names.
+    """Leaves out reports about other accounts than their command names: in anonymous instruments, or if not granted.
 
-    ``batch`` has the command records from ``at`` to its end.
+    ``batch`` has the command records from ``at`` to its end.  ``granted`` has the sender's accounts, as (first, last)
+    in rising order; it is None for a sender that has all of them.
     """
 
-    def __init__(self, batch: bytes, at: i64, rules: InstrumentRules) -> None:
+    def __init__(self, batch: bytes, at: i64, rules: InstrumentRules, granted: list[tuple[int, int]] | None) -> None:
         self._rules: Final = rules
+        self._granted: Final = granted
         #: The account of each command, by its position.
         self._accounts: vec[i64] = vec[i64]()
         end: i64 = len(batch)
@@ -50,5 +52,25 @@ class OwnReports:
 
     def _is_hidden(self, head: i64, owner: i64) -> bool:
         position = (head >> 32) & LOW_32
+        account = (owner >> 32) & LOW_32
         # A rejection may name any instrument, but it has the account of its command.
-        return self._accounts[position] != (owner >> 32) & LOW_32 and self._rules.get(owner & LOW_32, ANONYMOUS) != 0
+        if account == self._accounts[position]:
+            return False
+        return self._rules.get(owner & LOW_32, ANONYMOUS) != 0 or not self._is_granted(account)
+
+    def _is_granted(self, account: i64) -> bool:
+        ranges = self._granted
+        if ranges is None:
+            return True
+        low: i64 = 0
+        high: i64 = len(ranges)
+        while low < high:
+            middle = (low + high) >> 1
+            first, last = ranges[middle]
+            if account < first:
+                high = middle
+            elif account > last:
+                low = middle + 1
+            else:
+                return True
+        return False
