@@ -7,6 +7,7 @@ from kernel_builds import BUILDS
 from worked_examples import Market
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.types import LENIENT_CHANGES
 
 every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 
@@ -32,3 +33,18 @@ def test_a_stop_order_from_before_level_6_is_held_to_the_largest_amount(build):
         market.execute(command)
     engine.raise_level(6)
     assert market.execute("C buys 1 at 101") == ["C 1 at 101 with B", "A triggered", "A canceled, AMOUNT_OUT_OF_LIMITS"]
+
+
+@every_build
+def test_changes_are_lenient_from_their_level_on(build):
+    engine = build(level=LENIENT_CHANGES - 1)
+    market = Market(engine)
+    for command in ("A buys 10 at 99", "A2 buys 5 at 102, stop 101", "halted begins"):
+        market.execute(command)
+    changes = ("A changes to 4 at 99", "A2 changes to 4 at 102, cancel newest")
+    assert [market.execute(change) for change in changes] == [
+        ["A cancel rejected, NOT_IN_THIS_PHASE"],
+        ["A2 cancel rejected, INVALID_FLAGS"],
+    ]
+    engine.raise_level(LENIENT_CHANGES)
+    assert [market.execute(change) for change in changes] == [["A replaced, 4 left"], ["A2 replaced, 4 left"]]

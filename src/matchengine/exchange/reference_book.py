@@ -22,6 +22,7 @@ from matchengine.exchange.reference_trading import ReferenceTrading
 from matchengine.exchange.types import (
     A_DAY,
     GATEWAY_REASONS,
+    LENIENT_CHANGES,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
     MAX_PARTS,
@@ -524,9 +525,10 @@ class ReferenceEngine(ReferenceTrading):
         if order is None or command.instrument not in (0, order.instrument):
             self._reject_amend(command, None, Reason.UNKNOWN_ORDER)
             return
-        if command.type == CommandType.REPLACE and command.price > 0 and not order.stop and not order.peg:
+        is_judged = command.type == CommandType.REPLACE and not self._only_reduces(command, order)
+        if is_judged and command.price > 0 and not order.stop and not order.peg:
             command = self._without_trade(command, order.instrument, order.side)
-        reason = self._fault_of_amend(command, order)
+        reason = self._fault_of_amend(command, order, is_judged=is_judged)
         if reason is not Reason.NONE:
             self._reject_amend(command, order, reason)
         elif command.type == CommandType.CANCEL:
@@ -537,7 +539,15 @@ class ReferenceEngine(ReferenceTrading):
         else:
             self._replace(command, order)
 
-    def _fault_of_amend(self, command: ReferenceCommand, order: ReferenceOrder) -> Reason:
+    def _only_reduces(self, command: ReferenceCommand, order: ReferenceOrder) -> bool:
+        """Whether a REPLACE counts as a reduction: less quantity, at the same price and in the same place."""
+        if self.level < LENIENT_CHANGES or command.flags & (OrderFlag.KEEP_QUANTITY | OrderFlag.LOSE_PLACE):
+            return False
+        before = order.leaves + (0 if command.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
+        return command.quantity < before and (command.price == order.price or command.flags & OrderFlag.KEEP_PRICE > 0)
+
+    def _fault_of_amend(self, command: ReferenceCommand, order: ReferenceOrder, *, is_judged: bool) -> Reason:
+        """The first broken rule; those of phases and limits count only if the command ``is_judged``."""
         replace = command.type == CommandType.REPLACE
         priced = replace and not command.flags & OrderFlag.KEEP_PRICE
         resized = replace and not command.flags & OrderFlag.KEEP_QUANTITY
@@ -551,7 +561,7 @@ class ReferenceEngine(ReferenceTrading):
         most = MAX_INT64 - order.cum if command.flags & OrderFlag.QUANTITY_IS_LEAVES else MAX_INT64
         left = command.quantity - (0 if command.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
         namesake = self._find(command.account, command.cl_ord_id)
-        choices = OrderFlag.POST_ONLY + 7 * OrderFlag.SELF_TRADE
+        choices = OrderFlag.POST_ONLY + 7 * OrderFlag.SELF_TRADE * (self.level < LENIENT_CHANGES)
         rules = (
             (command.terms, Reason.TERMS_NOT_ALLOWED),
             (command.flags not in flags, Reason.INVALID_FLAGS),
@@ -566,7 +576,7 @@ class ReferenceEngine(ReferenceTrading):
                 self.level > 3 and command.flags & OrderFlag.POST_ONLY and order.peg not in (0, FOR_CLOSE),
                 Reason.INVALID_FLAGS,
             ),
-            # An order that waits does not trade now, and keeps the choice that it will trade with.
+            # An order that waits does not trade now.
             (replace and order.stop and self.level > 3 and command.flags & choices, Reason.INVALID_FLAGS),
             (replace and namesake is not None and namesake is not order, Reason.DUPLICATE_CL_ORD_ID),
             # It will be a market order when its stop price is reached.
@@ -576,13 +586,13 @@ class ReferenceEngine(ReferenceTrading):
                 Reason.INVALID_DISPLAY_QUANTITY,
             ),
             (
-                replace and not self.rules.accepted(order.instrument).ord_types,
+                is_judged and not self.rules.accepted(order.instrument).ord_types,
                 Reason.NOT_IN_THIS_PHASE,
             ),
-            *(self.rules.limits(order.instrument, changed.price, valued_at, quantity, is_new=False) * replace),
+            *(self.rules.limits(order.instrument, changed.price, valued_at, quantity, is_new=False) * is_judged),
         )
         reason = self._gateway_fault(command) or next((reason for broken, reason in rules if broken), Reason.NONE)
-        if reason or not replace:
+        if reason or not is_judged:
             return reason
         place = (order.instrument, order.side, valued_at)
         # What is filled already is in the account's position.
@@ -615,7 +625,7 @@ class ReferenceEngine(ReferenceTrading):
         if order.stop:
             keeps_place = left <= order.leaves
         order.cl_ord_id = command.cl_ord_id or order.cl_ord_id
-        if order.peg and self.level > 4:
+        if (order.peg and self.level > 4) or (order.stop and command.self_trade and self.level >= LENIENT_CHANGES):
             order.self_trade = command.self_trade
         if keeps_place and left > 0:
             self._lower(order, left)

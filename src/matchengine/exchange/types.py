@@ -18,6 +18,8 @@ MAX_PARTS = 100
 MAX_SHARES = 1000
 #: Steps of prices of one instrument.
 MAX_RANGES = 32
+#: From this machine level on, a REPLACE may reduce wherever a REDUCE may, and name the prevention of a waiting stop.
+LENIENT_CHANGES = 7
 
 
 class Side(IntEnum):

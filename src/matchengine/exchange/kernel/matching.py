@@ -55,6 +55,7 @@ from matchengine.exchange.kernel.codes import (
     KEEP_PRICE,
     KEEP_QUANTITY,
     KIND_RULES,
+    LENIENT_CHANGES,
     LOSE_PLACE,
     MAX_ORDER_QUANTITY,
     MAX_ORDERS,
@@ -659,17 +660,31 @@ class Matching(OrderPrices):
             c.quantity = self.quantity_of(n)
         elif c.level > 1 and self._grows_in_parts(n):
             return INVALID_DISPLAY_QUANTITY
+        if c.level >= LENIENT_CHANGES and self._only_reduces(n):
+            return 0
         return self._fault_of_change(n, self.side_of(n))
+
+    def _new_leaves(self, n: i64) -> i64:
+        """What a REPLACE leaves open; 0 or less if the order has traded its new quantity."""
+        c = self.command
+        return c.quantity if c.flags & QUANTITY_IS_LEAVES != 0 else c.quantity - self.orders.cum[n]
+
+    def _only_reduces(self, n: i64) -> bool:
+        """Whether a REPLACE does no more to the book than a REDUCE would."""
+        c = self.command
+        return c.price == self.price_of(n) and self._new_leaves(n) < self.quantity_of(n) and c.flags & LOSE_PLACE == 0
 
     def _can_choose(self, n: i64) -> bool:
         """Whether a REPLACE of this order may be POST_ONLY, or prevent trades, as it does."""
-        # An order that waits does not trade now, and keeps the choice that it will trade with.
-        return not self.is_waiting(n) and (self.command.flags & POST_ONLY == 0 or not self.is_floating(n))
+        c = self.command
+        if self.is_waiting(n):
+            # Its sender cannot know whether it still waits, and has to name the prevention in case it does not.
+            return c.level >= LENIENT_CHANGES and c.flags & POST_ONLY == 0
+        return c.flags & POST_ONLY == 0 or not self.is_floating(n)
 
     def _grows_in_parts(self, n: i64) -> bool:
         """Whether a REPLACE would make an iceberg larger than its parts allow; one of an older level may be so."""
-        c = self.command
-        leaves = c.quantity if c.flags & QUANTITY_IS_LEAVES != 0 else c.quantity - self.orders.cum[n]
+        leaves = self._new_leaves(n)
         display = self.terms.display[i64(self.orders.terms[n])]
         return leaves > self.quantity_of(n) and has_too_many_parts(leaves, display)
 
@@ -728,9 +743,7 @@ class Matching(OrderPrices):
         c, orders = self.command, self.orders
         if self._takes_a_name():
             self.names.rename(n, c.cl_ord_id, self.names.code(c.account, c.cl_ord_id))
-        leaves = c.quantity
-        if c.flags & QUANTITY_IS_LEAVES == 0:
-            leaves -= orders.cum[n]
+        leaves = self._new_leaves(n)
         if c.level > 4 and self.unseen_orders != 0 and self.group_of(n) != 0:
             # It may take later, and then it does what its owner has said last.
             self.terms.set_self_trade(i64(orders.terms[n]), c.self_trade())
@@ -770,6 +783,8 @@ class Matching(OrderPrices):
         """Change an order that waits for its stop price; it stays in its place unless it wants more."""
         t = i64(self.orders.terms[n])
         self.terms.limit[t] = self.command.price
+        if self.command.level >= LENIENT_CHANGES and self.command.self_trade() != 0:
+            self.terms.set_self_trade(t, self.command.self_trade())
         if quantity > self.orders.leaves[n]:
             # By the price at which it queues, which is another one if its stop price was reached in an auction.
             stop = self.stops.key[self.orders.level(n)]
