@@ -79,6 +79,8 @@ class ReportRow(msgspec.Struct, gc=False):
     leaves_qty: str
     cum_qty: str
     exchange_time: int
+    index: int = 0
+    command: int = 0
 
 
 #: Both have the fields of a row.
@@ -115,9 +117,9 @@ def report_rows(
         for each in instruments
     }
     for part in parts:
-        time = part.exchange_time
+        time, index = part.exchange_time, part.index
         for (
-            kind, status, side, reason, _, number, account, order_id, name, orig, trade_id,
+            kind, status, side, reason, command, number, account, order_id, name, orig, trade_id,
             ticks, last_ticks, last_lots, leaves_lots, cum_lots,
         ) in REPORT.iter_unpack(part.records):  # fmt: skip
             symbol, prices, quantities = known.get(number, _NO_INSTRUMENT)
@@ -131,6 +133,7 @@ def report_rows(
             rows.append(ReportRow(
                 chr(kind), chr(status), side, reason_name(reason) if reason else "", symbol, account, order_id,
                 name, orig, text, orig_text, trade_id, price, last_px, last_qty, leaves_qty, cum_qty, time,
+                index, command,
             ))  # fmt: skip
     return rows
 

@@ -74,9 +74,10 @@ def test_open_orders_are_changed_and_looked_at_on_the_command_line(start_node, m
 
     thin = matchengine("quote", "ACME", "buy", 26, *here)
     assert (thin.code, thin.err) == (1, "matchengine: the book holds 25 of 26 ACME\n")
-    for words in (("order", 1), ("reduce", 1, 5), ("replace", 1, 5, "10.00")):
+    assert matchengine("order", 1, *here).out == found
+    for words in (("reduce", 1, 5), ("replace", 1, 5, "10.00")):
         gone = matchengine(*words, *here)
-        assert (gone.code, gone.err) == (1, "matchengine: order 1 of account 1 is not open: replaced, cum 0\n")
+        assert (gone.code, gone.err) == (1, "matchengine: order 1 of account 1 was replaced; it is open as order 2\n")
 
 
 def test_book_trades_and_orders_are_followed_until_the_reader_has_gone(start_node, matchengine):

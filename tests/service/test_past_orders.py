@@ -182,8 +182,18 @@ async def test_an_order_is_remembered_by_its_earlier_name(market):
         exchange.send(order(1, Side.SELL, 5, 10_000))
         exchange.send(COMMAND.pack(CommandType.REPLACE, 0, 0, 0, 0, 1, 0, 2, 1, 10_000, 4))
         earlier, now = [await reader.order(cl_ord_id=name) for name in (1, 2)]
-        assert (earlier.found, earlier.ord_status, earlier.order_id) == (False, "5", now.order_id)
-        assert (now.found, now.leaves_qty) == (True, "4")
+        assert earlier == now
+        assert (now.found, now.ord_status, now.cl_ord_id, now.leaves_qty) == (True, "0", 2, "4")
+        exchange.send(order(3, Side.BUY, 4, 10_000, account=2))
+        earlier = await reader.order(cl_ord_id=1)
+        assert (earlier.found, earlier.ord_status, earlier.cum_qty) == (False, "2", "4")
+
+
+async def test_the_rejection_of_a_namesake_is_not_taken_for_the_end_of_a_replaced_order(market):
+    async with market() as (exchange, reader):
+        exchange.send(order(1, Side.SELL, 5, 10_000), order(1, Side.SELL, 6, 10_000))
+        exchange.send(COMMAND.pack(CommandType.REPLACE, 0, 0, 0, 0, 1, 0, 2, 1, 10_000, 4))
+        assert (await reader.order(cl_ord_id=1)).leaves_qty == "4"
 
 
 async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):

@@ -434,7 +434,9 @@ async def look(history: CallHistory, reader: ExchangeReader, symbol: str, cl_ord
     """Read and record an order of the reader's account; raises NoLeaderError if no node answers."""
 
     async def read() -> tuple[int, int, int, int] | None:
-        return order_of(await reader.order(cl_ord_id=cl_ord_id))
+        order = await reader.order(cl_ord_id=cl_ord_id)
+        # The model knows an order only by the name that it has now.
+        return order_of(order) if order.cl_ord_id == cl_ord_id else None
 
     return await _noted(history.begin(symbol, reader.account, Look(reader.account, cl_ord_id)), history, read)
 

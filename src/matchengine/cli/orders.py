@@ -205,7 +205,7 @@ def cancel(
         return Exit.OK
     if reports[0].reason == "UNKNOWN_ORDER":
         found = run(_find(addresses, tls, account, cl_ord_id=id))
-        if not found.found:
+        if not _is_open_as(found, id):
             complain(_not_open(found, account, id))
     elif words := explain_rejection(pb.Command(account=account), reports[0].reason, RejectionFacts()):
         complain(f"{reports[0].reason}: {words}")
@@ -387,11 +387,18 @@ async def _find(
 async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int | str) -> str:
     """The symbol of an open order, whose decimals are needed to translate quantity and price."""
     found = await _find(addresses, tls, account, cl_ord_id=cl_ord_id)
-    if not found.found:
+    if not _is_open_as(found, cl_ord_id):
         raise RefusedError(_not_open(found, account, cl_ord_id))
     return found.symbol
 
 
+def _is_open_as(order: pb.OrderResponse, cl_ord_id: int | str) -> bool:
+    """Whether an order is open, and was not found by a client id that it had before."""
+    return order.found and str(cl_ord_id) in (order.text_id, str(order.cl_ord_id))
+
+
 def _not_open(order: pb.OrderResponse, account: int, cl_ord_id: int | str, order_id: int = 0) -> str:
     name = f"order {order_id} of the exchange" if order_id else f"order {cl_ord_id} of account {account}"
+    if order.found:
+        return f"{name} was replaced; it is open as order {order.text_id or order.cl_ord_id}"
     return f"{name} is not open{_ended(order)}"

@@ -12,7 +12,7 @@ from matchengine.edge.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
+from matchengine.exchange.types import MAX_INT64, Reason
 from matchengine.feeds.finished_orders import last_report
 from matchengine.service.accounts import wire_account
 from matchengine.service.checks import require_at_most
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from matchengine.runtime.raft_node import RaftNode
 
 SERVICE: Final = "matchengine.v1.MarketData"
-#: FIX's code of an order that has another client id now.
-_REPLACED: Final = "5"
 MAX_LEVELS: Final = 1000
 MAX_ORDERS: Final = 1000
 #: A book with so many levels is written in less than half a millisecond.
@@ -76,13 +74,16 @@ class MarketDataService(MarketDataServicer):
 
     @unary
     async def Order(self, request: pb.OrderRequest) -> pb.OrderResponse:
-        """An open order."""
+        """An order, also by a client id that it had before."""
         if request.text_id and not request.cl_ord_id:
             request.cl_ord_id = number_of(request.text_id)
         if bool(request.order_id) is bool(request.cl_ord_id):
             raise InvalidArgumentError(
                 f"order_id: {request.order_id}, with cl_ord_id {request.cl_ord_id}; exactly one of the two is above 0"
             )
+        return await self._order(request)
+
+    async def _order(self, request: pb.OrderRequest) -> pb.OrderResponse:
         index = await self._node.read_index()
         engine = engine_of(self._node)
         if request.order_id:
@@ -111,9 +112,9 @@ class MarketDataService(MarketDataServicer):
             return pb.OrderResponse(index=index, known_since=history.since)
         report = Translator(self._node).report(last)
         require_order(self._node, report.order_id, report.account, request.trader)
-        if last[1] in (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED):
-            # The order lives on under another name, which a client that repeats a command must not take for unknown.
-            report.ord_status = _REPLACED
+        if request.cl_ord_id not in (0, report.cl_ord_id):
+            # The order has got another name, which a client that repeats a command must not take for unknown.
+            return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
         return pb.OrderResponse(
             order_id=report.order_id,
             account=report.account,

@@ -135,7 +135,8 @@ async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: 
     # The limit order is first: it cannot trade at once, and without it the stop order is rejected.
     commands = [call.command(new_order=order) for order in (limit, stop)]
     # The stop order would become the partner of an older order with this id.
-    is_taken = (await gateway.feed_of(call).reader.order(cl_ord_id=limit.text_id)).found
+    older = await gateway.feed_of(call).reader.order(cl_ord_id=limit.text_id)
+    is_taken = older.found and older.cl_ord_id == stop.partner
     answer = await _send(gateway, call, "pair", [] if is_taken else commands)
     if not answer.reports:
         raise await _why(gateway, call, commands[0], "DUPLICATE_CL_ORD_ID")
