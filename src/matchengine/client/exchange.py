@@ -189,6 +189,7 @@ class ExchangeReader:
     async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
         """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
 
+        An id that was replaced finds the order as it is now, with its new ``cl_ord_id``.
         Without a status, it has not existed since ``known_since``: all nodes have forgotten what was before.
         """
         request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
@@ -198,7 +199,11 @@ class ExchangeReader:
             # From the first nanosecond on, nothing is missing.
             return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
 
-        return await self._reads.read_remembered(lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten)
+        found: pb.OrderResponse = await self._reads.read_remembered(
+            lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
+        )
+        # Nodes of an older program tell the state in which the order has lost the id, with this status.
+        return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """The account's open orders, oldest first."""
@@ -210,9 +215,9 @@ class ExchangeReader:
         page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
         return page.sequence
 
-    async def order_pages(self) -> AsyncGenerator[pb.OpenOrdersResponse]:
-        """As :meth:`open_orders`, in pages of at most 1,000; each page is read when it is needed."""
-        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader)
+    async def order_pages(self, *, after: int = 0) -> AsyncGenerator[pb.OpenOrdersResponse]:
+        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed."""
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after)
         while True:
             page: pb.OpenOrdersResponse = await self._reads.read(
                 lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
