@@ -114,7 +114,11 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
 
 
 class Listener(Protocol):
-    """What the owner of an engine is told, on the node's thread."""
+    """What the owner of an engine is told and asked, on the node's thread."""
+
+    def now_ns(self) -> int:
+        """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  An engine has no other clock."""
+        ...
 
     def soft_state_changed(self, state: SoftState) -> None:
         """The role, the term or the known leader has changed."""

@@ -228,6 +228,7 @@ class ServedNode(RaftNode):
 @pytest.fixture(autouse=True)
 def _engine_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(raft_node, "make_engine", lambda config, _machine, node, _tls: ServedEngine(config, node))
+    monkeypatch.setattr(raft_node.ClockWatch, "must_wait", False)  # these nodes are never started
 
 
 @pytest.fixture

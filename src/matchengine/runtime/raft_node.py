@@ -33,6 +33,7 @@ from matchengine.grpc_endpoints import add_port, make_server, services_of
 from matchengine.raft.proposals import ChangeMembership
 from matchengine.raft.ready import SoftState
 from matchengine.raft.types import Configuration, Index, Role, ServerId, Term
+from matchengine.runtime.clock_watch import ClockWatch
 from matchengine.runtime.feature_levels import FeatureLevels
 from matchengine.runtime.futures import settler
 from matchengine.runtime.grouped_proposals import GroupedProposals
@@ -103,6 +104,8 @@ class RaftNode:
             machine = MeasuredMachine(machine, self.measurements)
         #: The node's certificate, and whom it trusts; None without TLS.
         self.tls = _open_tls(config)
+        #: Compares the node's clock with those of the voters.
+        self.clock = ClockWatch(self)
         self._engine = make_engine(config, machine, self, self.tls)
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
@@ -121,7 +124,7 @@ class RaftNode:
         self._copying = asyncio.Lock()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
         self._snapshots = Standstills()
-        self._watchers: list[Callable[[bool], None]] = []
+        self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
         self._companions: set[asyncio.Task[None]] = set()
         self._endpoints: list[Endpoint] = []
         self._leading = False
@@ -163,6 +166,8 @@ class RaftNode:
         if self._failure is not None:
             self._give_up()
             await self.wait_stopped()
+        self.run_until_stopped(self.clock.keep_comparing())
+        self.run_until_stopped(self.clock.settle_doubts())
         hint = membership_hint(self.config, (await self.status()).configuration)
         if hint:
             logger.warning("node %(node)s %(hint)s", {"node": self.config.id, "hint": hint})
@@ -264,6 +269,10 @@ class RaftNode:
 
     # --- what the engine tells -------------------------------------------------------------
 
+    def now_ns(self) -> int:
+        """See :class:`matchengine.engine.Listener`."""
+        return self.clock.stamp_ns()
+
     def stopped(self, error: Exception) -> None:
         """See :class:`matchengine.engine.Listener`."""
         if isinstance(error, StoppedError):
@@ -354,7 +363,16 @@ class RaftNode:
         if not self._leading and self.feature_levels.must_begin:
             done(Failure(NotLeaderError()))  # the engine may lead already, before this node was told
         else:
-            self._engine.replica.propose(data, done, extensions)
+            self._with_stamp(lambda: self._engine.replica.propose(data, done, extensions), done)
+
+    def _with_stamp(self, propose: Callable[[], None], done: Done) -> None:
+        """Call ``propose()`` as soon as this node's clock may stamp its entry."""
+        if not self.clock.must_wait or self._shut.is_set():
+            propose()  # an engine that has stopped says so
+        elif self._leading:
+            self.clock.hold(propose, done)
+        else:
+            done(Failure(NotLeaderError(self.leader_id, self.leader_address)))
 
     def propose_command(self, command: SessionCommand) -> asyncio.Future[Outcome]:
         """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.
@@ -369,7 +387,7 @@ class RaftNode:
     async def barrier(self) -> Index:
         """Wait until everything proposed before has been applied here; returns the index."""
         self._send_waiting()
-        return await self._index(self._replica.barrier)
+        return await self._index(lambda done: self._with_stamp(lambda: self._replica.barrier(done), done))
 
     async def change_membership(self, change: ChangeMembership) -> Index:
         """Add, demote or remove one server; returns the index of the new configuration.

@@ -47,6 +47,11 @@ class PeerService(PeerServicer):
         """A follower asks for a point from which its reads are linearizable."""
         return cluster_pb2.ReadIndexResponse(index=await self._node.confirm_read_index())
 
+    @unary
+    async def ReadClock(self, _request: cluster_pb2.ReadClockRequest) -> cluster_pb2.ReadClockResponse:
+        """Another member compares its clock with this one."""
+        return cluster_pb2.ReadClockResponse(time_ns=self._node.clock.read_ns())
+
 
 class ClusterService(ClusterServicer):
     """See ``proto/matchengine/v1/cluster.proto``."""
@@ -60,7 +65,7 @@ class ClusterService(ClusterServicer):
         """This node's status; the state hash is that at ``applied_index``."""
         applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
         status = await self._node.status()
-        levels = self._node.feature_levels
+        levels, offset_ns = self._node.feature_levels, self._node.clock.offset_ns
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         return cluster_pb2.StatusResponse(
             id=status.id,
@@ -83,6 +88,7 @@ class ClusterService(ClusterServicer):
             active_levels=_wire_levels(levels.active),
             newest_levels=_wire_levels(levels.newest),
             order_entry=self._node.config.order_entry_address,
+            clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
         )
 
     @unary

@@ -59,7 +59,8 @@ type bridge struct {
 	answered uint64 // the last ping
 	closed   bool
 
-	running atomic.Bool // raft is there
+	running atomic.Bool  // raft is there
+	stamp   atomic.Int64 // of the newest proposal
 
 	captures  uint64
 	proposals chan proposal

@@ -57,6 +57,7 @@ func runBridged(s settings, b *bridge) (err error) {
 			return err
 		}
 	}
+	stores.logs = stampedLog{stores.logs, &b.stamp}
 	b.logs, b.snapshots = stores.logs, stores.snapshots
 	node, err := openNode(s, b, stores, access.dial)
 	if err != nil {

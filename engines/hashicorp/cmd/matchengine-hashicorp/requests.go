@@ -28,16 +28,19 @@ const (
 
 // --- proposals -------------------------------------------------------------------------------
 
-// takeProposal reads u64 id | u32 length of data | data | extensions.
+// takeProposal reads u64 id | i64 stamp | u32 length of data | data | extensions.
 func (b *bridge) takeProposal(body []byte) error {
-	if len(body) < 12 {
+	if len(body) < 20 {
 		return fmt.Errorf("bridge: a proposal of %d bytes", len(body))
 	}
-	id, length := binary.LittleEndian.Uint64(body), uint64(binary.LittleEndian.Uint32(body[8:]))
-	if length > uint64(len(body)-12) {
+	id, length := binary.LittleEndian.Uint64(body), uint64(binary.LittleEndian.Uint32(body[16:]))
+	if length > uint64(len(body)-20) {
 		return fmt.Errorf("bridge: proposal %d is shorter than it says", id)
 	}
-	return b.queue(proposal{id: id, data: body[12 : 12+length], ext: body[12+length:]})
+	if stamp := int64(binary.LittleEndian.Uint64(body[8:])); stamp != 0 {
+		b.stamp.Store(stamp)
+	}
+	return b.queue(proposal{id: id, data: body[20 : 20+length], ext: body[20+length:]})
 }
 
 func (b *bridge) queue(p proposal) error {

@@ -65,6 +65,29 @@ func (w watchedLog) IsMonotonic() bool {
 	return ok && store.IsMonotonic()
 }
 
+// stampedLog gives this leader's commands the newest stamp of the other half, which has compared its clock with those of
+// the voters.  Raft reads the machine's clock later, when it may have jumped.
+type stampedLog struct {
+	raft.LogStore
+	stamp *atomic.Int64
+}
+
+// StoreLogs implements raft.LogStore.  Raft replicates and applies entries only as they were stored.
+func (s stampedLog) StoreLogs(entries []*raft.Log) error {
+	for _, entry := range entries {
+		// Only a time that this process has read has a monotonic part, which Round(0) strips.
+		if isOwn := entry.AppendedAt != entry.AppendedAt.Round(0); isOwn && entry.Type == raft.LogCommand {
+			entry.AppendedAt = time.Unix(0, s.stamp.Load())
+		}
+	}
+	return s.LogStore.StoreLogs(entries)
+}
+
+// IsMonotonic implements raft.MonotonicLogStore.
+func (s stampedLog) IsMonotonic() bool {
+	return watchedLog{LogStore: s.LogStore}.IsMonotonic()
+}
+
 var syncTimes durations
 
 // durations are the last ones of something.

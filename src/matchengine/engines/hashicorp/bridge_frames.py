@@ -17,13 +17,13 @@ from matchengine.raft.types import Entry, EntryType, Server
 
 T = TypeVar("T")
 
-VERSION: Final = 3
+VERSION: Final = 4
 MAX_FRAME: Final = 64 * 1024 * 1024
 HEAD: Final = Struct("<IB")
 U64: Final = Struct("<Q")
 _COUNT: Final = Struct("<I")
 _ENTRY: Final = Struct("<QQBqII")
-_PROPOSAL: Final = Struct("<QI")
+_PROPOSAL: Final = Struct("<QqI")
 _OUTCOME: Final = Struct("<QBQ")
 
 
@@ -197,9 +197,9 @@ def decode_entries(body: bytes) -> tuple[Entry, ...]:
     return tuple(entries)
 
 
-def encode_proposal(number: int, data: bytes, extensions: bytes) -> bytes:
+def encode_proposal(number: int, stamp_ns: int, data: bytes, extensions: bytes) -> bytes:
     """A frame with one command."""
-    body = _PROPOSAL.pack(number, len(data)) + data + extensions
+    body = _PROPOSAL.pack(number, stamp_ns, len(data)) + data + extensions
     return HEAD.pack(len(body) + 1, FrameKind.PROPOSE) + body
 
 

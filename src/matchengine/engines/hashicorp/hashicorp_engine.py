@@ -389,7 +389,7 @@ class HashicorpEngine:
             return
         number = next(self._numbers)
         self._proposals.begin(number, size, self._soft_state.term, done)
-        self._send(frames.encode_proposal(number, data, extensions))
+        self._send(frames.encode_proposal(number, self._listener.now_ns(), data, extensions))
 
     def barrier(self, done: Done) -> None:
         """Append a barrier after all earlier proposals."""

@@ -152,7 +152,7 @@ class NativeEngine:
             disk=self._disk,
             network=self._measured or self._network,
             worker=self._worker,
-            clock=_WallClock(),
+            clock=self._listener,
             snapshots=snapshots,
             policy=config.snapshots,
             wake=self._wake,
@@ -283,11 +283,3 @@ class NativeEngine:
             oldest_stamp_ns=next((entry.appended_at for entry in oldest if entry.appended_at), 0),
             lag_bytes={peer.id: log.size(peer.match, log.last_index) for peer in peers},
         )
-
-
-class _WallClock:
-    """The machine's wall clock."""
-
-    def now_ns(self) -> int:
-        """Nanoseconds since the Unix epoch."""
-        return time.time_ns()

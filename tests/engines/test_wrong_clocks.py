@@ -1,0 +1,130 @@
+"""A node whose clock is far from those of the others stamps no entry, on either engine."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+import grpc
+import pytest
+from engine_nodes import leads, until
+
+from matchengine.errors import NotLeaderError
+from matchengine.runtime import clock_watch
+from matchengine.service.cluster import PeerService
+
+DAY_NS = 86_400 * 10**9
+ENGINES = ["matchengine", pytest.param("hashicorp", marks=pytest.mark.long)]
+
+
+def set_clock(node, offset_ns):
+    node.clock.read_ns = lambda: time.time_ns() + offset_ns
+
+
+def days_off(node):
+    """Of each command's stamp."""
+    return [round((entry.appended_at - time.time_ns()) / DAY_NS) for entry in node.machine.seen]
+
+
+async def cluster(nodes, names):
+    first = await nodes.led(names[0])
+    others = [await nodes.join(first, name) for name in names[1:]]
+    index = await first.barrier()
+    for node in others:
+        await node.wait_applied(index)
+    return [first, *others]
+
+
+async def new_leader(others):
+    return await until(lambda: next((node for node in others if node.is_leader), None))
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize(("names", "days"), [("abc", 1), ("abc", -1), ("ab", 1)])
+def test_a_leader_whose_clock_jumps_gives_way_without_a_stamp(play, engine, names, days, caplog):
+    async def scenario(nodes):
+        a, *others = await cluster(nodes, names)
+        await a.propose(b"before")
+        set_clock(a, days * DAY_NS)
+        with pytest.raises(NotLeaderError):
+            await a.propose(b"at once")
+        leader = await new_leader(others)
+        await leader.propose(b"after")
+        assert (leader.machine.commands, days_off(leader)) == ([b"before", b"after"], [0, 0])
+        assert round(a.clock.offset_ns / DAY_NS) == days
+
+    play(scenario, engine)
+    assert f"the clock of node a is 86,400.0 s {'ahead of' if days > 0 else 'behind'}" in caplog.text
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+def test_a_node_that_leads_before_its_first_comparison_stamps_nothing(play, engine, monkeypatch):
+    monkeypatch.setattr(clock_watch, "_FIRST_S", 3600)
+    monkeypatch.setattr(clock_watch, "_INTERVAL_S", 3600)
+
+    async def scenario(nodes):
+        a, b, c = await cluster(nodes, "abc")
+        set_clock(c, DAY_NS)
+        first = asyncio.get_running_loop().create_future()
+        c.on_leadership(lambda leading: leading and first.set_result(c.propose(b"at once")))
+        assert c.clock.offset_ns is None
+        await a.transfer_leadership("c")
+        with pytest.raises(NotLeaderError):
+            await (await first)
+        leader = await new_leader([a, b])
+        await leader.propose(b"after")
+        assert (leader.machine.commands, days_off(leader)) == ([b"after"], [0])
+
+    play(scenario, engine)
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+def test_a_single_voter_goes_on_in_order_and_with_the_time_that_it_has_checked(play, engine, caplog):
+    async def scenario(nodes):
+        a = await nodes.led()
+        await a.propose(b"before")
+        set_clock(a, DAY_NS)
+        proposals = [a.propose(b"%d" % number) for number in range(3)]
+        await a.barrier()
+        assert (a.machine.commands, days_off(a)) == ([b"before", b"0", b"1", b"2"], [0, 1, 1, 1])
+        await asyncio.gather(*proposals)
+
+    play(scenario, engine)
+    assert "the clock of node a has jumped by +86400.0 s" in caplog.text
+
+
+def test_voters_that_cannot_tell_their_time_do_not_stop_a_leader(play, monkeypatch):
+    async def unknown(_self, _request, context):
+        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
+
+    monkeypatch.setattr(PeerService, "ReadClock", unknown)
+
+    async def scenario(nodes):
+        a, b, _ = await cluster(nodes, "abc")
+        await a.transfer_leadership("b")
+        await leads(b)
+        await b.propose(b"after")
+        assert days_off(b) == [0]
+
+    play(scenario, "matchengine")
+
+
+def test_a_voter_that_hangs_does_not_delay_a_new_leader(play, monkeypatch):
+    monkeypatch.setattr(clock_watch, "_ASK_S", 3600)
+    tell = PeerService.ReadClock
+
+    async def hang_at_a(self, request, context):
+        if self._node.config.id == "a":
+            await asyncio.Event().wait()
+        return await tell(self, request, context)
+
+    monkeypatch.setattr(PeerService, "ReadClock", hang_at_a)
+
+    async def scenario(nodes):
+        a, b, _ = await cluster(nodes, "abc")
+        await a.transfer_leadership("b")
+        await leads(b)
+        await b.propose(b"after")
+        assert days_off(b) == [0]
+
+    play(scenario, "matchengine")
