@@ -130,12 +130,15 @@ def test_a_file_without_a_version_opens_and_gets_one_with_the_next_change(tmp_pa
     assert (old.key, old.secret, old.account, old.trader) == ("k", "s", 7, "")
     assert path.read_text(encoding) == FIRST_FORMAT
     new = issue_key(path, 8, "alice")
-    assert json.loads(path.read_bytes())["version"] == 2
+    first, second = json.loads(path.read_bytes())
+    assert first == {"version": 1, **json.loads(FIRST_FORMAT)[0]}
+    # A program that knows no traders must not find an account there.
+    assert (second["version"], "account" in second) == (2, False)
     assert (read_keys(path), new.trader) == ([old, new], "alice")
 
 
 def test_a_file_of_a_newer_version_is_refused_and_not_replaced(tmp_path):
-    path, newer = tmp_path / "keys", '{"version": 3, "keys": {"k": "in another form"}}'
+    path, newer = tmp_path / "keys", '[{"version": 3, "key": {"k": "in another form"}}]'
     path.touch(0o600)
     path.write_text(newer)
     with pytest.raises(RefusedError, match="keys: format version 3 is newer than 2"):

@@ -1,6 +1,7 @@
 """The gateway's keys: a file with an account and a secret for each, and the trader for whom it was made.
 
 The secrets are in it as they are, because a signature cannot be checked without them.  Only the owner may read it.
+The file is a list of records, each with its format version, so older gateways can share it until a key has a trader.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from matchengine.errors import RefusedError
 from matchengine.user_files import decode_text
@@ -23,18 +25,47 @@ from matchengine.web.signatures import ApiKey
 
 logger = logging.getLogger(__name__)
 
-#: Of the file's format.  A file of version 1 is a bare list of keys, none of which has a trader.
+#: The newest format version of a record.
 _VERSION: Final = 2
 
 
 class _Head(msgspec.Struct):
-    """What a file of any later version has."""
+    """What a record of any version has."""
 
-    version: int
+    version: int = 1
 
 
-class _Content(_Head):
-    keys: list[ApiKey]
+class _Grant(msgspec.Struct):
+    trader: str
+    account: int
+
+
+class _Record(msgspec.Struct, kw_only=True):
+    """A key in the file: in version 1 with an ``account``, in version 2 with a ``grant``.
+
+    Programs that know no traders thus refuse a key that has one, instead of letting it trade without the grant.
+    """
+
+    version: int = 1
+    key: str
+    secret: str
+    account: int | UnsetType = UNSET
+    grant: _Grant | UnsetType = UNSET
+
+    @staticmethod
+    def of(key: ApiKey) -> _Record:
+        """The record of the oldest version that can hold a key."""
+        if key.trader:
+            return _Record(version=2, key=key.key, secret=key.secret, grant=_Grant(key.trader, key.account))
+        return _Record(key=key.key, secret=key.secret, account=key.account)
+
+    def api_key(self) -> ApiKey:
+        """The key; ValueError if the record has no account."""
+        if self.grant is not UNSET:
+            return ApiKey(self.key, self.secret, self.grant.account, self.grant.trader)
+        if self.account is UNSET:
+            raise ValueError(f"the API key that begins with {self.key[:8]!r} has no account")
+        return ApiKey(self.key, self.secret, self.account)
 
 
 class KeyFile:
@@ -78,12 +109,12 @@ def read_keys(path: Path) -> list[ApiKey]:
             if os.fstat(file.fileno()).st_mode & 0o077:
                 raise RefusedError(f"{path}: others may read the secrets; run chmod 600 {path}")
             text = decode_text(file.read())
-        found = msgspec.json.decode(text, type=list[ApiKey] | _Head)
-        if isinstance(found, _Head) and found.version > _VERSION:
+        version = max((each.version for each in msgspec.json.decode(text, type=list[_Head])), default=1)
+        if version > _VERSION:
             raise RefusedError(
-                f"{path}: format version {found.version} is newer than {_VERSION}; use the program that wrote it"
+                f"{path}: format version {version} is newer than {_VERSION}; use the program that wrote it"
             )
-        return msgspec.json.decode(text, type=_Content).keys if isinstance(found, _Head) else list(found)
+        return [each.api_key() for each in msgspec.json.decode(text, type=list[_Record])]
     except FileNotFoundError:
         return []
     except (ValueError, msgspec.DecodeError) as error:
@@ -132,7 +163,7 @@ def _replace(path: Path, keys: list[ApiKey]) -> None:
             # A gateway could not read a file of root's, and would keep the old keys.
             with suppress(FileNotFoundError):
                 os.fchown(handle, path.stat().st_uid, -1)
-            file.write(msgspec.json.format(msgspec.json.encode(_Content(_VERSION, keys))) + b"\n")
+            file.write(msgspec.json.format(msgspec.json.encode([_Record.of(key) for key in keys])) + b"\n")
             file.flush()
             os.fsync(file.fileno())
         os.replace(name, path)
