@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import grpc
 
+from matchengine.client.channel_pool import ClusterIdentity
 from matchengine.client.exchange import GATEWAY_UNREAD_BYTES
 from matchengine.client.member_status import ClusterStatus
 from matchengine.v1 import exchange_pb2 as pb
@@ -62,7 +63,7 @@ def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(m
         return ClusterStatus()
 
     async def use():
-        watch = cluster_watch.ClusterWatch(["a:1"], "")
+        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
         for _ in range(2):
             first, second = asyncio.Queue(), asyncio.Queue()
             for page in (first, second):
@@ -86,7 +87,7 @@ def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkey
         return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
 
     async def use():
-        watch = cluster_watch.ClusterWatch(["a:1"], "")
+        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
         watch._totals_of = lambda _leader: asyncio.sleep(0)
         for _ in range(6):
             await watch._ask(with_hashes=True)

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import shutil
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 
 import pytest
 from running_gateway import kill_leader, require_package, running_market
@@ -154,3 +154,76 @@ async def use(folder, path):
 def test_the_page_goes_on_when_the_leader_and_its_gateway_are_killed(tmp_path):
     require_package("playwright")
     asyncio.run(use(tmp_path, chromium()))
+
+
+class Relay:
+    """Stands before the gateway.  If there is a ``mishap``, it takes the place of the next answer to an order."""
+
+    def __init__(self, gateway):
+        self._gateway = gateway
+        self.mishap = None
+        self.orders = []
+
+    async def serve(self, from_browser, to_browser):
+        host, port = self._gateway.address.split(":")
+        asked = [b""]
+
+        async def pass_requests(to_gateway):
+            with closing(to_gateway), suppress(OSError):
+                while data := await from_browser.read(65_536):
+                    asked.append(data.partition(b"\r\n")[0])
+                    self.orders += [asked[-1]] if data.startswith(b"POST") else []
+                    to_gateway.write(data)
+
+        with closing(to_browser), suppress(OSError):
+            from_gateway, to_gateway = await asyncio.open_connection(host, port)
+            passing = asyncio.create_task(pass_requests(to_gateway))
+            while data := await from_gateway.read(65_536):
+                if self.mishap and asked[-1].startswith(b"POST"):
+                    mishap, self.mishap = self.mishap, None
+                    mishap()
+                    break
+                to_browser.write(data)
+            passing.cancel()
+
+
+async def click_once(folder, path):
+    async with running_market(folder, nodes=1) as (cluster, gateway), ExchangeClient(cluster.addresses) as client:
+        await client.add_instrument("A@B", "0.01", "1")
+        await client.set_rules("A@B", positions=True)
+        await client.new_order("A@B", SELL, "10", "100.00", cl_ord_id=1)
+        relay, key = Relay(gateway), gateway.key(7)
+        async with (
+            await asyncio.start_server(relay.serve, "127.0.0.1", 0) as server,
+            open_page(path, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/#A@B") as (page, _),
+        ):
+            await has(page, "#asks tr", "100.00")
+            await has(page, "#nodes tr.leads", "node1")
+            assert await page.text_content("#connection") == "live"
+            await page.fill("#api-key", key.key)
+            await page.fill("#api-secret", key.secret)
+            await page.keyboard.press("Enter")
+            await page.fill("[name=quantity]", "3")
+            await page.fill("[name=price]", "100.005")
+            await page.click("#send")
+            await has(page, "#answer", "price 100.005 is not a multiple of the tick 0.01 (-1111: ")
+            assert await page.evaluate("document.documentElement.scrollWidth") == 390
+
+            await page.select_option("[name=type]", "MARKET")
+            for number, mishap in ((2, lambda: None), (3, gateway.kill)):
+                relay.mishap, relay.orders = mishap, []
+                await page.click("#send")
+                if mishap == gateway.kill:
+                    await has(page, "#answer", "Asking again")
+                    gateway.start()
+                await has(page, "#answer", f"Order {number}: filled 3 of 3")
+                assert len(relay.orders) > len(set(relay.orders)) == 1
+        balances = gateway.signed("GET", "/api/v3/account", key)["balances"]
+        assert {"asset": "A@B", "free": "6", "locked": "0"} in balances
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_one_click_buys_once_when_its_answer_is_lost(tmp_path):
+    require_package("playwright")
+    asyncio.run(click_once(tmp_path, chromium()))
