@@ -1,13 +1,20 @@
 """What the command refuses before it listens."""
 
+import asyncio
 import json
 import socket
 
 import pytest
+from running_gateway import RunningGateway
+from websockets.asyncio.client import connect
 
 from matchengine.cli.exits import Exit
 from matchengine.cli.main import main
-from matchengine.web.keys import issue_key, read_keys
+from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import free_addresses
+from matchengine.web import server
+from matchengine.web.gateway import Settings
+from matchengine.web.keys import KeyFile, issue_key, read_keys
 
 
 @pytest.mark.parametrize(
@@ -50,3 +57,45 @@ def test_only_the_named_key_is_revoked(tmp_path, capsys):
     codes = [main(["access", "revoke-key", revoked.key, "--keys", str(path)]) for _ in range(2)]
     assert (codes, read_keys(path)) == ([Exit.OK, Exit.FAILED], [kept])
     assert "is not in this file" in capsys.readouterr().err
+
+
+@pytest.mark.integration
+def test_sigterm_ends_a_gateway_with_0_as_soon_as_its_port_is_open(tmp_path):
+    gateway = RunningGateway(tmp_path, free_addresses(1))
+    host, port = gateway.address.split(":")
+
+    async def is_open():
+        with socket.socket() as probe:
+            return probe.connect_ex((host, int(port))) == 0
+
+    gateway.start()
+    try:
+        asyncio.run(LocalCluster(0, tmp_path).until("the port is open", is_open))
+        assert gateway.stop() == 0
+    finally:
+        gateway.kill()
+
+
+def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outcome(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(server, "_PATIENCE_S", 0)
+    client = RunningGateway(tmp_path, [])
+
+    async def use():
+        is_waiting = asyncio.Semaphore(0)
+
+        async def hang():
+            is_waiting.release()
+            await asyncio.Event().wait()
+
+        settings = Settings(free_addresses(1), KeyFile(tmp_path / "keys"))
+        async with server.serving(settings, server.listen(client.address)) as gateway:
+            gateway.markets = hang
+            asking = asyncio.create_task(asyncio.to_thread(client.get, "/api/v3/exchangeInfo"))
+            stream = await connect(f"ws://{client.address}/ws/acme@trade")
+            for _ in range(2):
+                await is_waiting.acquire()
+        await stream.wait_closed()
+        return await asking
+
+    assert asyncio.run(use())["code"] == -1007
+    assert not [record for record in caplog.records if record.exc_info]

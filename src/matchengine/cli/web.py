@@ -73,5 +73,10 @@ def web(
     log_to_stderr(log_level, log)
     read_keys(keys)
     limits = WebLimits(max_client_weight, max_requests, max_client_connections)
-    run(serve(Settings(nodes, KeyFile(keys), tls, quote, limits), listen(address), certificate))
+
+    async def listen_and_serve() -> None:
+        # In the event loop, which takes SIGTERM: a supervisor may send it as soon as the port is open.
+        await serve(Settings(nodes, KeyFile(keys), tls, quote, limits), listen(address), certificate)
+
+    run(listen_and_serve())
     return Exit.OK

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable
 from http import HTTPStatus
@@ -14,6 +15,7 @@ from starlette.responses import Response
 from starlette.routing import BaseRoute, Route, WebSocketRoute
 from starlette.websockets import WebSocket
 
+from matchengine.web.api_errors import TIMEOUT, ApiError
 from matchengine.web.call import Call
 from matchengine.web.cluster_watch import ClusterStream
 from matchengine.web.connection import Room
@@ -56,7 +58,12 @@ def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request
         except ClientDisconnect:
             # No client is left to read this.  As an error, it would leave a traceback in the log.
             return Response(status_code=400)
-        status, body = await outcome_of(call(request, form))
+        try:
+            status, body = await outcome_of(call(request, form))
+        except asyncio.CancelledError:
+            # The server stops, and has waited long enough.  By itself it would answer without a code.
+            stopped = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
+            status, body = stopped.status, stopped.body()
         return _json(body, status)
 
     return answer

@@ -170,7 +170,9 @@ class Room:
             return
         self._open += 1
         try:
-            await connection.serve()
+            # A server that stops cancels what still waits for the cluster, and would log that as a failure.
+            with contextlib.suppress(asyncio.CancelledError):
+                await connection.serve()
         finally:
             self._open -= 1
 
