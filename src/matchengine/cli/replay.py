@@ -17,6 +17,7 @@ from matchengine.kernel_build import require_fresh
 from matchengine.printable import json_line
 from matchengine.replay.replay import RecordingFormat, ReplayOptions, ReplayResult
 from matchengine.replay.replay import replay as run_replay
+from matchengine.user_files import expand_home
 
 
 def replay(
@@ -72,6 +73,7 @@ def replay(
 
     """
     require_fresh()
+    path = Path(expand_home(path))
     try:
         kills = _fractions(kill_leader_at)
         options = ReplayOptions(

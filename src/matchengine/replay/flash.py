@@ -81,7 +81,7 @@ def _check_header(path: Path, content: bytes) -> None:
         raise InputError(f"{path}: {len(content)} bytes are too few for the header of {HEADER.size}")
     magic, version, count = HEADER.unpack_from(content)
     if magic != MAGIC:
-        raise InputError(f"{path}: offset 0: magic {magic:#018x} is not {MAGIC:#018x}")
+        raise InputError(f"{path}: offset 0: magic {magic:#018x} is not {MAGIC:#018x}; a table needs --format csv")
     if version != VERSION:
         raise InputError(f"{path}: offset 8: version {version} is not {VERSION}")
     size = HEADER.size + count * RECORD.size

@@ -33,7 +33,7 @@ _REMARK: Final = re.compile(
     r"(note|comment|remark|tag|label)s?|description|memo|text|origin|source|strategy"
     r"|date|time|datetime|timestamp|transacttime|seq|sequence|index|row|line|unnamed0|indexlevel0"
 )
-_NUMBER: Final = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
+_NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 #: Before the point, as in the largest number of 64 bits.
 _MAX_DIGITS: Final = 20
@@ -63,7 +63,7 @@ class TableReader:
 
     def _reader(self, separator: str, skipped: int = 0) -> Any:
         lines = islice(io.TextIOWrapper(io.BytesIO(self._utf8), "utf-8", newline=""), skipped, None)
-        # Not strict, a quote that is never closed would swallow the rows behind it.
+        # Without ``strict``, a quote that is never closed would swallow the rows behind it.
         return csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
 
     def _starts(self, separator: str, required: Collection[str]) -> Iterator[tuple[int, str, int, list[str]]]:
