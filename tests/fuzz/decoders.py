@@ -615,50 +615,29 @@ _ORDER_RESPONSES = (
 # --- replays and targets ------------------------------------------------------------------
 
 
-def _flash(name: str) -> Callable[[bytes], None]:
+def _recording(load: Callable[[Path], bytes], *names: str) -> Callable[[bytes], None]:
+    """``load`` gives the commands in a folder, whose files have the parts of the data between zero bytes."""
+
     def run(data: bytes) -> None:
         with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder) / name
-            path.write_bytes(data)
-            recording = load_flash(path)
-        assert len(recording.workload.commands) == len(recording.sequences) * layout.COMMAND.size
-        _read_answer(_engine().execute(_batch_of(recording.workload.commands), 3))
+            for name, content in zip(names, data.split(b"\0", len(names) - 1), strict=False):
+                (Path(folder) / name).write_bytes(content)
+            some = load(Path(folder))[: 100 * layout.COMMAND.size]
+        batch = layout.BATCH_HEADER.pack(1, 1, 0, len(some) // layout.COMMAND.size) + some
+        _read_answer(_engine().execute(batch, 3))
 
     return run
 
 
-def _batch_of(commands: bytes) -> bytes:
-    some = commands[: 100 * layout.COMMAND.size]
-    return layout.BATCH_HEADER.pack(1, 1, 0, len(some) // layout.COMMAND.size) + some
-
-
-def _lobster(data: bytes) -> None:
-    with tempfile.TemporaryDirectory() as parent:
-        folder = Path(parent) / "ABC_day"
-        folder.mkdir()
-        for name, text in zip(("commands", "trades", "book"), data.split(b"\0"), strict=False):
-            (folder / f"{name}.csv").write_bytes(text)
-        recording = load_lobster(folder)
+def _recorded_commands(recording) -> bytes:
     assert len(recording.workload.commands) == len(recording.sequences) * layout.COMMAND.size
-    _read_answer(_engine().execute(_batch_of(recording.workload.commands), 3))
+    return recording.workload.commands
 
 
-def _lobster_files(data: bytes) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        for name, text in zip(("message", "orderbook"), data.split(b"\0"), strict=False):
-            (Path(folder) / f"ABC_2012-06-21_0_1_{name}_1.csv").write_bytes(text)
-        recording = load_lobster(Path(folder))
-    assert len(recording.workload.commands) == len(recording.sequences) * layout.COMMAND.size
-    _engine().execute(_batch_of(recording.workload.commands), 3)
-
-
-def _order_file(data: bytes) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        (Path(folder) / "orders").write_bytes(data)
-        workload, _ = load_orders(Path(folder) / "orders")
-    _read_answer(_engine().execute(_batch_of(workload.commands), 3))
-
-
+_flash = _recording(lambda folder: _recorded_commands(load_flash(folder / "x")), "x")
+_lobster = _recording(lambda folder: _recorded_commands(load_lobster(folder)), "commands", "trades", "book")
+_lobster_files = _recording(lambda folder: _recorded_commands(load_lobster(folder)), "message", "orderbook")
+_order_file = _recording(lambda folder: load_orders(folder / "x")[0].commands, "x")
 _ORDER_FILE = (
     b'Orders\naction;cl_ord_id;side;price;quantity;account;note\nnew;A-1;buy;10,25;1e1;7;"a;b"\nreplace;A-1;;11;;;\n'
     b"reduce;A-1;;;0.5;;\nnew;2;sell;;3;7;\ncancel;A-1;;;;;\n"
@@ -796,8 +775,8 @@ DECODERS: dict[str, Decoder] = {
     "FIX stream": Decoder(fix_stream.run, (), fix_stream.SEEDS, fix_stream.repair),
     "web form": Decoder(web_requests.run_form, web_requests.ALLOWED, web_requests.FORMS),
     "web request": Decoder(web_requests.run_request, web_requests.ALLOWED, web_requests.REQUESTS),
-    "flash recording": Decoder(_flash("x.bin"), (InputError,), (_FLASH,)),
-    "compressed recording": Decoder(_flash("x.bin.xz"), (InputError,), (lzma.compress(_FLASH),)),
+    "flash recording": Decoder(_flash, (InputError,), (_FLASH,)),
+    "compressed recording": Decoder(_flash, (InputError,), (lzma.compress(_FLASH),)),
     "lobster recording": Decoder(_lobster, (InputError,), (_LOBSTER,)),
     "order file": Decoder(_order_file, (InputError,), (_ORDER_FILE,)),
     "lobster files": Decoder(_lobster_files, (InputError,), (_LOBSTER_FILES,)),
