@@ -56,8 +56,9 @@ class FixClient:
         self._write(kind, [*self.header, (34, number), (52, now), *fields])
 
     def _write(self, kind, fields):
-        with suppress(OSError):
-            self._socket.sendall(frame(kind, pack(fields)))
+        if self._socket is not None:
+            with suppress(OSError):
+                self._socket.sendall(frame(kind, pack(fields)))
 
     def next(self):
         """The next message in the order of the numbers; None if the connection has ended."""

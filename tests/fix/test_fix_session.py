@@ -407,3 +407,15 @@ def test_the_bytes_of_whole_rows_count_and_a_reset_frees_their_room(monkeypatch)
     Line(line.session, logs_on=False).say("A", 1, (98, 0), (108, 30), (141, "Y"))
     line.session.send_packed("8", ["17=a\x01"] * 2, line.now, is_kept=True)
     assert line.session.forgotten < 2
+
+
+@pytest.mark.parametrize(
+    ("reset", "answers"),
+    [(("4", 2, (36, 9)), ["j 3 4"]), (("A", 1, (98, 0), (108, 30), (141, "Y")), ["A 1", "j 2 4"])],
+    ids=["SequenceReset", "Logon"],
+)
+def test_a_waiting_message_that_a_reset_skips_is_rejected(reset, answers):
+    line = Line()
+    line.say("q", 4, *CANCEL_ALL)
+    assert line.say(*reset, shown=[45]) == answers
+    assert line.got == []

@@ -16,11 +16,11 @@ from matchengine.cluster.processes import ChildProcess, free_addresses
 class FixGateway(ChildProcess):
     """``matchengine fix`` for ALICE with account 1 and BOB with account 2."""
 
-    def __init__(self, cluster, folder, name="gateway"):
+    def __init__(self, cluster, folder, name="gateway", options=()):
         (self.address,) = free_addresses(1)
         self.clients = []
         command = [sys.executable, "-m", "matchengine.cli.main", "fix", "--session", "ALICE=1", "--session", "BOB=2"]
-        command += ["--listen", self.address, "--until-eof"]
+        command += ["--listen", self.address, "--until-eof", *options]
         command += ["--addresses", ",".join(cluster.addresses)]
         super().__init__(name, command, folder / f"{name}.log")
 

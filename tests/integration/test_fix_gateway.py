@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import socket
 import time
 from collections import Counter
 
 import pytest
-from fix_gateway import leader_of, run
+from fix_gateway import FixGateway, leader_of, run
 from tests.docs.page_blocks import run_by
 
-from matchengine.client.exchange import ExchangeReader
+from matchengine.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.cluster.local import LocalCluster
 from matchengine.fix.times import format_time
 
 pytestmark = pytest.mark.integration
@@ -37,6 +39,45 @@ def test_what_fix_can_say_the_exchange_does(tmp_path):
         await asyncio.to_thread(knock_without_a_name, gateway.address)
 
     run(tmp_path, 1, scenario)
+
+
+@pytest.mark.long
+def test_a_gateway_waits_for_its_cluster_and_stays_with_it(tmp_path):
+    async def scenario():
+        cluster = LocalCluster(1, tmp_path)
+        gateway = FixGateway(cluster, tmp_path)
+
+        async def has_ended():
+            return not gateway.running
+
+        try:
+            gateway.start()
+            while "waiting for the cluster at" not in gateway.last_words():
+                assert gateway.running, gateway.last_words()
+                await asyncio.sleep(0.05)
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses) as client:
+                await client.add_instrument("ACME", "0.01", "1")
+            alice = await gateway.client("ALICE")
+            await cluster.admin.close_sessions_of(cluster.addresses[0], "fix")
+            alice.order("a", 1, 1, "1")
+            assert "has lost the exchange" in (await asyncio.to_thread(alice.next)).get(58)
+            await gateway.back(alice)
+            assert [*map(text, await asyncio.to_thread(alice.expect, 1))] == ["8 150=0 39=0 11=a 151=1 14=0 6=0"]
+            (node,) = cluster.nodes
+            node.kill()
+            shutil.rmtree(tmp_path / node.id)
+            node.start()
+            await cluster.until("the gateway ends", has_ended)
+            assert gateway.exit_code == 3
+            assert "another cluster" in gateway.last_words()
+        finally:
+            for client in gateway.clients:
+                client.disconnect()
+            gateway.kill()
+            await cluster.stop()
+
+    asyncio.run(scenario())
 
 
 def trade(alice, bob):

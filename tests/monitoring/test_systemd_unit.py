@@ -1,4 +1,4 @@
-"""``ops/matchengine@.service`` as systemd's own tools judge it."""
+"""The units in ``ops`` as systemd's own tools judge them."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ UNIT = "matchengine@.service"
 MOST_EXPOSED = 15
 
 
-@pytest.fixture
-def analyze(tmp_path):
-    """Runs ``systemd-analyze`` on the unit, with a program that is there, and perhaps one more change."""
+@pytest.fixture(params=[UNIT, "matchengine-gateway@.service"])
+def analyze(tmp_path, request):
+    """Runs ``systemd-analyze`` on a unit, with a program that is there, and perhaps one more change."""
     program = shutil.which("systemd-analyze")
     if program is None:
         pytest.skip("systemd-analyze is not installed")
 
     def run(*words, pattern="$^", by=""):
-        text = (ROOT / "ops" / UNIT).read_text().replace("/usr/local/bin/matchengine", shutil.which("true"))
-        (tmp_path / UNIT).write_text(re.sub(pattern, by, text, flags=re.MULTILINE))
+        text = (ROOT / "ops" / request.param).read_text().replace("/usr/local/bin/matchengine", shutil.which("true"))
+        (tmp_path / request.param).write_text(re.sub(pattern, by, text, flags=re.MULTILINE))
         return subprocess.run(
-            [program, *words, str(tmp_path / UNIT)], capture_output=True, text=True, check=False, timeout=60
+            [program, *words, str(tmp_path / request.param)], capture_output=True, text=True, check=False, timeout=60
         )
 
     return run

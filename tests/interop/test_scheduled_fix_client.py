@@ -1,0 +1,157 @@
+"""QuickFIX/J with a daily schedule trades across its reset, a killed leader and a killed gateway."""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio.subprocess import PIPE
+from collections import Counter
+from datetime import datetime, timedelta
+from decimal import Decimal
+from zoneinfo import ZoneInfo
+
+import pytest
+from fix_gateway import FixGateway, leader_of, run
+
+from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
+from matchengine.fix.codec import Decoder
+from matchengine.v1 import exchange_pb2 as pb
+from quickfixj import java_command
+
+pytestmark = [pytest.mark.integration, pytest.mark.long]
+
+ZONE = "Asia/Kolkata"
+#: Both sides read the real clock.  Within this time they have to start, and to exchange the first orders.
+FIRST_PERIOD = timedelta(seconds=12)
+#: What QuickFIX/J requires, the schedule, and a shorter pause between connections than its 30 s.
+CLIENT = """
+[DEFAULT]
+FileLogPath={folder}/log
+ReconnectInterval=1
+[SESSION]
+ConnectionType=initiator
+BeginString=FIX.4.4
+SenderCompID=CAROL
+TargetCompID=MATCHENGINE
+SocketConnectHost={host}
+SocketConnectPort={port}
+HeartBtInt=30
+FileStorePath={folder}/store
+StartTime={reset}
+EndTime={reset}
+TimeZone={zone}
+"""
+GATEWAY = "[sessions.CAROL]\naccount = 3\nstart_time = {reset}\nend_time = {reset}\ntime_zone = '{zone}'\n"
+
+
+class Blotter:
+    """The application of the client: it keeps the last report of each order, and counts each ExecID once."""
+
+    def __init__(self, process):
+        self._process = process
+        self._seen = set()
+        self.events = Counter()
+        self.sent = []
+        self.orders = {}
+        self.bought = Counter()
+
+    def say(self, line):
+        self._process.stdin.write(f"{line}\n".encode())
+
+    def buy(self, name, price):
+        self.sent.append(name)
+        self.say(f"D 11={name} 55=ACME 54=1 38=2 40=2 44={price} 59=1")
+
+    def status(self, name):
+        return name in self.orders and self.orders[name].get(39)
+
+    async def until(self, is_done):
+        while not is_done():
+            line = await self._process.stdout.readline()
+            assert line, "the client has ended"
+            assert not line.startswith(b"REJECTS"), line
+            if line.startswith(b"8="):
+                self._take(*Decoder().feed(line.strip()))
+            else:
+                self.events[line.decode().strip()] += 1
+
+    def _take(self, report):
+        assert report.type == "8", report.fields
+        if report.get(150) != "I" and report.get(17) in self._seen:
+            assert report.get(97) == "Y", "a report that comes again says so"
+            return
+        self._seen.add(report.get(17))
+        name = report.get(41) or report.get(11)
+        self.orders[name] = report
+        self.bought[name] += Decimal(report.get(32) or 0)
+
+
+def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
+    command = java_command("Blotter.java")
+
+    async def scenario(cluster):
+        process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
+        gateway = FixGateway(cluster, tmp_path, options=["--config", str(tmp_path / "sessions.toml")])
+        carol = Blotter(process)
+        try:
+            async with asyncio.timeout(180), ExchangeClient(cluster.addresses, account=2, timeout_s=60) as seller:
+                await carol.until(lambda: carol.events["ready"])
+                start(carol, gateway, tmp_path)
+                await trade(carol, seller, cluster, gateway)
+                await compare(carol, cluster)
+        finally:
+            gateway.kill()
+            process.kill()
+            await process.wait()
+
+    run(tmp_path, 3, scenario, gateways=0)
+    (log,) = (tmp_path / "log").glob("*CAROL*.messages.log")
+    logons = [each for each in Decoder().feed(log.read_bytes().replace(b"\n", b"")) if each.type == "A"]
+    assert [each.get(34) for each in logons if each.get(49) == "MATCHENGINE"][:2] == ["1", "1"]
+    assert not any(each.get(141) == "Y" for each in logons)
+
+
+def start(carol, gateway, folder):
+    host, _, port = gateway.address.rpartition(":")
+    schedule = {"reset": f"{datetime.now(ZoneInfo(ZONE)) + FIRST_PERIOD:%H:%M:%S}", "zone": ZONE}
+    (folder / "sessions.toml").write_text(GATEWAY.format(**schedule))
+    (folder / "client.cfg").write_text(CLIENT.format(folder=folder, host=host, port=port, **schedule))
+    gateway.start()
+    carol.say(folder / "client.cfg")
+
+
+async def trade(carol, seller, cluster, gateway):
+    await carol.until(lambda: carol.events["logon"])
+    for name, price in (("overnight", 100), ("stays", 50), ("canceled", 51), ("bad", "0.001")):
+        carol.buy(name, price)
+    await seller.new_order("ACME", SELL, "1", "100", cl_ord_id="evening")
+    await carol.until(lambda: carol.status("overnight") == "1" and carol.status("bad"))
+    await carol.until(lambda: carol.events["logout"])
+    await seller.new_order("ACME", SELL, "80", "100", cl_ord_id="night")
+    await carol.until(lambda: carol.events["logon"] == 2 and carol.status("overnight") == "2")
+
+    leader = await leader_of(cluster)
+    for victim, first in ((leader, 0), (gateway, 20)):
+        for number in range(first, first + 10):
+            carol.buy(f"order-{number}", 100)
+        await carol.until(lambda first=first: carol.status(f"order-{first}"))
+        victim.kill()
+        for number in range(first + 10, first + 20):
+            carol.buy(f"order-{number}", 100)
+    gateway.start()
+    carol.say("F 11=cancel 41=canceled 55=ACME 54=1 38=2")
+    await carol.until(lambda: carol.status("canceled") == "4")
+
+
+async def compare(carol, cluster):
+    async with ExchangeReader(cluster.addresses, account=3) as reader:
+        last, page = {}, pb.ExecutionsResponse(more=True)
+        while page.more:
+            page = await reader.executions(first=page.next, all_reports=True)
+            last |= {each.text_id: each for each in page.reports}
+    assert Counter(each.ord_status for each in last.values()) == {"2": 40, "1": 1, "0": 1, "4": 1}
+    assert carol.status("bad") == "8"
+    assert {*carol.sent} == {*carol.orders} == {*last, "bad"}
+    for name, there in last.items():
+        here = carol.orders[name]
+        assert [here.get(tag) for tag in (39, 14, 151)] == [there.ord_status, there.cum_qty, there.leaves_qty], name
+        assert carol.bought[name] == Decimal(there.cum_qty), name
