@@ -27,19 +27,18 @@ class ExchangeStateMachine:
 
     def apply(self, entries: Sequence[Entry]) -> list[bytes]:
         """Execute the batch of each entry, at the leader's stamp."""
-        # A node stops on NewerVersionError instead of treating it as a fault of the machine.
-        try:
-            return [self._engine_at(entry.level).execute(self._screened(entry), entry.appended_at) for entry in entries]
-        except NewerLayoutError as error:
-            raise NewerVersionError(str(error)) from error
+        return [b"".join(finish(self.begin(entry))) for entry in entries]
 
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
         return self._begin(entry)
 
     def _begin(self, entry: Entry) -> BatchExecution:
+        engine = self._engine_at(entry.level)
+        granted = engine.grants.told_to(entry.client, entry.level)
+        # A node stops on NewerVersionError instead of treating it as a fault of the machine.
         try:
-            return self._engine_at(entry.level).begin(self._screened(entry), entry.appended_at)
+            return engine.begin(self._screened(entry), entry.appended_at, granted)
         except NewerLayoutError as error:
             raise NewerVersionError(str(error)) from error
 
@@ -86,10 +85,6 @@ class RecordedExchange(ExchangeStateMachine):
         self.bookings = Bookings()
         self.phases = PhaseChanges()
 
-    def apply(self, entries: Sequence[Entry]) -> list[bytes]:
-        """See :class:`ExchangeStateMachine`."""
-        return [b"".join(finish(self.begin(entry))) for entry in entries]
-
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
         self.history.is_current = False
@@ -104,12 +99,13 @@ class RecordedExchange(ExchangeStateMachine):
             return self.begin(entry)
         self.history.is_current = False
         self.phases.reach(entry.index - 1)
-        begun = engine.begin_few(self._screened(entry), entry.appended_at)
+        granted = engine.grants.told_to(entry.client, entry.level)
+        begun = engine.begin_few(self._screened(entry), entry.appended_at, granted)
         if isinstance(begun, BatchExecution):
             return _RecordedExecution(self, entry.index, begun, set())
         answer, updates = begun
         self.history.add(AppliedBatch(entry.index, engine.time, (), (answer,), updates))
-        return answer
+        return answer if granted is None else engine.for_sender(answer, granted)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :meth:`MatchingEngine.restore`."""

@@ -10,7 +10,7 @@ from types import FunctionType
 from typing import Final
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
-from matchengine.exchange.grants import Grants
+from matchengine.exchange.grants import AccountRange, Grants
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.kernel.codes import A_DAY, AUCTION_ONLY, OPENING_ONLY
 from matchengine.exchange.kernel.frozen import FrozenBooks
@@ -86,34 +86,46 @@ class MatchingEngine(BaseEngine):
 
     # --- changes ---------------------------------------------------------------------------
 
-    def begin(self, batch: bytes, time_ns: int) -> BatchExecution:
+    def begin(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None) -> BatchExecution:
         """Begin to execute a batch in steps; the errors and the answer are those of :meth:`execute`.
 
         Until the last step no other method may be called, because a command may be executed only in part.  If an
         execution is not finished, only :meth:`restore` makes the engine usable again.
+
+        With ``granted``, the answer has reports only of these accounts, and of those that their commands name.
         """
         answer, orders = self._receive(batch, time_ns)
         if answer is None:
             self._begin_orders(orders)
-        return BatchExecution(self._kernel, answer)
+        return BatchExecution(self._kernel, answer, granted)
 
-    def begin_few(self, batch: bytes, time_ns: int) -> tuple[bytes, tuple[bytes, ...]] | BatchExecution:
+    def begin_few(
+        self, batch: bytes, time_ns: int, granted: list[AccountRange] | None
+    ) -> tuple[bytes, tuple[bytes, ...]] | BatchExecution:
         """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`.
 
-        If the batch needs little work, and has no notices and no phases, this returns its answer and its book updates.
+        If the batch needs little work, and has no notices and no phases, this returns all its reports as an answer, and
+        its book updates.  :meth:`for_sender` then has the answer for ``granted``.
         """
         # The same rule of time as in ``_receive``.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         kernel = self._kernel
-        return kernel.execute(batch, BATCH_HEADER.size, self._time, _LITTLE_WORK) or BatchExecution(kernel, None)
+        done = kernel.execute(batch, BATCH_HEADER.size, self._time, _LITTLE_WORK)
+        return done or BatchExecution(kernel, None, granted)
+
+    def for_sender(self, reports: bytes, granted: list[AccountRange]) -> bytes:
+        """The answer of :meth:`begin`, from the reports that :meth:`begin_few` has just returned."""
+        own = self._kernel.own_reports(BATCH_HEADER.size, granted)
+        assert own is not None
+        return _answer_with(reports, [own.pick(reports, ANSWER_HEADER.size)])[0]
 
     def _begin_orders(self, batch: bytes) -> None:
         self._kernel.begin(batch, BATCH_HEADER.size, self._time)
 
     def _execute_orders(self, batch: bytes) -> bytes:
         self._begin_orders(batch)
-        execution = BatchExecution(self._kernel, None)
+        execution = BatchExecution(self._kernel, None, None)
         while (chunks := execution.step()) is None:
             pass
         # Nearly every answer is one chunk, which is passed on without a copy.
@@ -494,9 +506,12 @@ class BatchExecution:
     When it has finished, ``reports`` is the answer with all reports, also those that the sender does not get.
     """
 
-    __slots__ = ("_answer", "_for_sender", "_kernel", "reports")
+    __slots__ = ("_answer", "_for_sender", "_granted", "_kernel", "reports")
 
-    def __init__(self, kernel: Kernel, answer: Iterator[bytes | None] | None) -> None:
+    def __init__(
+        self, kernel: Kernel, answer: Iterator[bytes | None] | None, granted: list[AccountRange] | None
+    ) -> None:
+        self._granted = granted
         self._kernel = kernel
         self._answer = answer
         self._for_sender: Iterator[tuple[bytes, ...] | None] | None = None
@@ -513,7 +528,7 @@ class BatchExecution:
         if not self._kernel.step(_WORK):
             return None
         self.reports = self._kernel.finish()
-        own = self._kernel.own_reports(BATCH_HEADER.size)
+        own = self._kernel.own_reports(BATCH_HEADER.size, self._granted)
         if own is None:
             return self.reports
         self._for_sender = _picked(own, self.reports)
@@ -528,9 +543,14 @@ def _picked(own: OwnReports, answer: tuple[bytes, ...]) -> Iterator[tuple[bytes,
         if place:
             yield None
         picked.append(own.pick(chunk, 0 if place else ANSWER_HEADER.size))
-    version, kind, reserved, _, time = ANSWER_HEADER.unpack_from(answer[0])
+    yield _answer_with(answer[0], picked)
+
+
+def _answer_with(answer: bytes, picked: list[bytes]) -> tuple[bytes, ...]:
+    """The chunks of an answer that begins like this one, and has other reports."""
+    version, kind, reserved, _, time = ANSWER_HEADER.unpack_from(answer)
     header = ANSWER_HEADER.pack(version, kind, reserved, sum(map(len, picked)) // REPORT.size, time)
-    yield (header + picked[0], *filter(None, picked[1:]))
+    return (header + picked[0], *filter(None, picked[1:]))
 
 
 def _load_settings(kernel: Kernel, reader: ExchangeSnapshotReader) -> None:
