@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import io
 import os
-import shutil
 import signal
 import subprocess
 import sys
 import time
-import zipfile
 from pathlib import Path
 
 import grpc
@@ -17,6 +14,7 @@ import pytest
 from page_session import PageSession
 
 from command_line import Finished, run_here
+from git_history import program_at
 from matchengine.cluster.processes import free_addresses
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
@@ -183,19 +181,3 @@ def machine_level_5_program(tmp_path_factory):
 def machine_level_6_program(tmp_path_factory):
     """The sources of the release with level 3.6."""
     return program_at(MACHINE_LEVEL_6, tmp_path_factory)
-
-
-def program_at(commit, tmp_path_factory):
-    """The sources of an older program; without history a test is skipped, or fails where history is required."""
-    reason = "git is not installed"
-    if shutil.which("git") is not None:
-        command = ["git", "archive", "--format=zip", commit, "src"]
-        archive = subprocess.run(command, cwd=SOURCES.parent, capture_output=True, check=False)
-        if archive.returncode == 0:
-            folder = tmp_path_factory.mktemp("old")
-            zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(folder)
-            return folder / "src"
-        reason = f"commit {commit[:7]} is not in the repository's history: {archive.stderr.decode().strip()}"
-    if os.environ.get("MATCHENGINE_REQUIRE_HISTORY") == "1":
-        pytest.fail(reason)
-    pytest.skip(reason)
