@@ -133,3 +133,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has opened {{ $value | humanizePercentage }} of the files that it may open"
           action: Raise the limit (`ulimit -n`), or look for clients that open connections without end.
+
+      - alert: MatchengineWrongClock
+        expr: abs(matchengine_clock_offset_seconds) > 1
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} away from the cluster's time"
+          action: Check the time service (NTP) of all nodes. This one votes, but does not lead until its clock is right.
+
+      - alert: MatchengineCertificateExpires
+        expr: matchengine_certificate_expiry_timestamp_seconds - time() < 28 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: Renew it (docs/security.md). The node takes the new files without a restart.
+
+      - alert: MatchengineCertificateExpiresSoon
+        expr: matchengine_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within three days"
+          action: Renew it at once (docs/security.md). With an expired certificate, the node serves neither clients nor peers.

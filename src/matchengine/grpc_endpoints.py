@@ -83,6 +83,8 @@ _SERVER_OPTIONS: Final = (
     # A second process must not get a part of the connections.
     ("grpc.so_reuseport", 0),
 )
+#: A client with a renewed certificate shows it only on a new connection.  Calls under way go on where they are.
+_TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
 def service_channel(
@@ -123,13 +125,13 @@ def _channel(
     return grpc.aio.secure_channel(address, credentials, options, interceptors=interceptors)
 
 
-def make_server(open_calls: int = 0) -> grpc.aio.Server:
+def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Server:
     """The server of a node, still without a port; for ``open_calls`` on each connection, 0: any number.
 
     gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
-    return grpc.aio.server(options=(*_SERVER_OPTIONS, *streams))
+    return grpc.aio.server(options=(*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ())))
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:

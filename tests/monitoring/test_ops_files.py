@@ -73,6 +73,11 @@ def three(name, *values):
     return {f'matchengine_{name}{{instance="{node}"}}': value for node, value in zip("abc", values, strict=False)}
 
 
+def expires_in(days):
+    """The time of a test begins at 0."""
+    return {'matchengine_certificate_expiry_timestamp_seconds{certificate="node",instance="a"}': f"{days * 86400}x40"}
+
+
 #: By alert: what a cluster looks like when it fires, and when it does not.
 CASES = {
     "NodeDown": ({'up{instance="a"}': "0x40"}, {'up{instance="a"}': "1x40"}),
@@ -115,6 +120,9 @@ CASES = {
         {'process_open_fds{instance="a"}': "900x40", 'process_max_fds{instance="a"}': "1024x40"},
         {'process_open_fds{instance="a"}': "90x40", 'process_max_fds{instance="a"}': "1024x40"},
     ),
+    "WrongClock": (three("clock_offset_seconds", "0x40", "-90x40"), three("clock_offset_seconds", "0x40", "0.5x40")),
+    "CertificateExpires": (expires_in(days=27), expires_in(days=29)),
+    "CertificateExpiresSoon": (expires_in(days=-1), expires_in(days=4)),
 }
 
 

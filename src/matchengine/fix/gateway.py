@@ -62,8 +62,9 @@ class FixGateway:
     def __init__(self, config: GatewayConfig) -> None:
         self._config = config
         self._make_link: Callable[[], asyncio.Protocol] = lambda: FixLink(self)
-        if config.client_tls:
-            contexts = server_contexts(TlsFolder(config.client_tls))
+        self._client_tls = TlsFolder(config.client_tls) if config.client_tls else None
+        if self._client_tls is not None:
+            contexts = server_contexts(self._client_tls)
             self._make_link = Handshakes(contexts, self._make_link, self._free_links)
         self._cluster = ClusterIdentity()
         self._tasks = asyncio.TaskGroup()
@@ -168,8 +169,9 @@ class FixGateway:
     async def _tick(self) -> None:
         while True:
             await asyncio.sleep(_TICK_S)
+            expired = None if self._client_tls is None else self._client_tls.expired()
             for link in list(self._links):
-                link.tick()
+                link.tick(expired)
             for client in self.clients.values():
                 client.tick(time.time_ns())
 

@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from matchengine.fix.acceptor import FixConnection
-from matchengine.security.contexts import identity_in
+from matchengine.security.contexts import expiry_in, identity_in
 from matchengine.security.identity import AccessRole
 
 if TYPE_CHECKING:
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from matchengine.fix.codec import Message
     from matchengine.fix.fix_client import FixClient
     from matchengine.fix.fix_session import FixSession
+    from matchengine.security.expiry import Expiry
 
 logger = logging.getLogger(__name__)
 
@@ -62,6 +63,7 @@ class FixLink(asyncio.Protocol):
         self._transport: asyncio.Transport
         #: The name in the client's certificate if that is a trader's, or "".
         self.trader = ""
+        self._expiry: Expiry | None = None
         self._is_paused = False
         self._is_logging_on = False
         #: When the connection began to end, or 0.
@@ -76,7 +78,7 @@ class FixLink(asyncio.Protocol):
         self._transport = cast("asyncio.Transport", transport)
         certificate = transport.get_extra_info("peercert")
         if certificate is not None:
-            identity = identity_in(certificate)
+            identity, self._expiry = identity_in(certificate), expiry_in(certificate)
             if identity is not None and identity.role in (AccessRole.TRADER, AccessRole.ADMIN):
                 self._connection.admit_only(identity.name)
                 self.trader = identity.name if identity.role is AccessRole.TRADER else ""
@@ -146,15 +148,23 @@ class FixLink(asyncio.Protocol):
         self._connection.refuse(reason)
         self._go_on()
 
-    def tick(self) -> None:
-        """Do what is due."""
+    def tick(self, expired: Expiry | None = None) -> None:
+        """Do what is due; ``expired`` is the certificate of the gateway, if it has."""
         now = time.time_ns()
         if self._closed and now - self._closed >= _CLOSING:
             self._transport.abort()
             return
         with self._alone():
+            if self.is_open and self._expiry and (expired or self._expiry.has_passed):
+                self._end(str(expired or self._expiry), now)
             self._connection.tick(now, is_reading=not self._is_paused)
         self._go_on()
+
+    def _end(self, reason: str, now: int) -> None:
+        if self._connection.session is None:
+            self._connection.refuse(reason)
+        else:
+            self._connection.session.log_out(reason, now)
 
     def _go_on(self) -> None:
         """Send what there is, or end a connection that has no session."""

@@ -6,6 +6,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from matchengine.security.expiry import Expiry, end_in
 from matchengine.security.folder import TlsFolder
 from matchengine.security.identity import Identity, parse_identity
 
@@ -18,6 +19,12 @@ def server_contexts(tls: TlsFolder) -> Callable[[], ssl.SSLContext]:
 def client_context(tls: TlsFolder) -> ssl.SSLContext:
     """For one connection to a node, whose name there is :data:`matchengine.security.identity.ANY_NODE`."""
     return tls.current.client_context
+
+
+def expiry_in(certificate: Mapping[str, Any] | None) -> Expiry | None:
+    """The end of such a certificate as :func:`identity_in` takes; None without one of ours."""
+    identity = identity_in(certificate)
+    return Expiry(identity, end_in(certificate)) if certificate and identity else None
 
 
 def identity_in(certificate: Mapping[str, Any] | None) -> Identity | None:

@@ -7,6 +7,7 @@ used, and the last good files stay in force.
 from __future__ import annotations
 
 import logging
+import math
 import os
 import ssl
 import time
@@ -17,6 +18,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from matchengine.security.expiry import Expiry, end_in, remedy
 from matchengine.security.identity import Identity, parse_identity
 from matchengine.user_files import expand_home
 
@@ -46,6 +48,13 @@ class Credentials(msgspec.Struct, frozen=True):
     ends_at: float
     #: The hosts, by name or by address, for which a certificate of a node or a gateway is good.
     hosts: tuple[str, ...] = ()
+    #: When the authority ends that has signed the certificate.
+    authority_ends_at: float = math.inf
+
+    @property
+    def expiries(self) -> tuple[Expiry, Expiry]:
+        """Of the authority, whose end a new certificate does not put off, and of the certificate."""
+        return Expiry(None, self.authority_ends_at), Expiry(self.identity, self.ends_at)
 
 
 class _Verified(NamedTuple):
@@ -67,6 +76,7 @@ class TlsFolder:
         #: The files that could not be used, of which the log has heard.
         self._refused: tuple[object, ...] | None = None
         self._looked_at = clock()
+        self._announce()
 
     @property
     def current(self) -> Credentials:
@@ -75,7 +85,17 @@ class TlsFolder:
         if now - self._looked_at >= _LOOK_S:
             self._looked_at = now
             self._look()
+            self._announce()
         return self._current
+
+    def expired(self) -> Expiry | None:
+        """What has made the newest files worthless; None while they are good."""
+        return next((expiry for expiry in self.current.expiries if expiry.has_passed), None)
+
+    def _announce(self) -> None:
+        for expiry in self._current.expiries:
+            if expiry.is_near:
+                _log_once(logging.ERROR if expiry.has_passed else logging.WARNING, str(expiry), day(time.time()))
 
     def _look(self) -> None:
         stamp = _stamp(self.folder)
@@ -96,6 +116,13 @@ class TlsFolder:
         self._current, self._stamp = found, stamp
         text = "the certificate of %(identity)s was read again; it ends on %(day)s"
         _logger.info(text, {"identity": found.identity, "day": day(found.ends_at)})
+
+
+@lru_cache(maxsize=1024)
+def _log_once(level: int, text: str, today: str) -> None:
+    """Once a day, however many clients of the process use the certificate."""
+    del today
+    _logger.log(level, "%(notice)s", {"notice": text})
 
 
 def current(tls: TlsFolder | None) -> Credentials | None:
@@ -128,20 +155,17 @@ def read_credentials(folder: Path, now: float | None = None) -> Credentials:
         identity = parse_identity(uris[0])
     except ValueError as error:
         raise ValueError(f"tls: {folder / CERTIFICATE}: {error}") from None
-    begins_at, ends_at = (float(ssl.cert_time_to_seconds(details[field])) for field in ("notBefore", "notAfter"))
+    begins_at, ends_at = ssl.cert_time_to_seconds(details["notBefore"]), end_in(details)
     now = time.time() if now is None else now
     if not begins_at <= now < ends_at:
         what = f"ended on {day(ends_at)}" if now >= ends_at else f"begins only on {day(begins_at)}"
         raise ValueError(f"tls: the certificate of {identity} in {folder} {what}; make a new one ({remedy(identity)})")
     hosts = tuple(value for kind, value in names if kind != "URI")
-    return Credentials(identity, authorities, certificate, key, server, client, ends_at, hosts)
-
-
-def remedy(identity: Identity) -> str:
-    """The command that makes a certificate."""
-    if identity.role.name == "NODE":
-        return f"matchengine cert node {identity.name}"
-    return f"matchengine cert client {identity.name} --role {identity.role.name.lower()}"
+    trusted = server.get_ca_certs()
+    # An intermediate authority, which comes with the certificate, is not among them.
+    signers = [each for each in trusted if each["subject"] == details["issuer"]] or trusted
+    authority_ends_at = max(map(end_in, signers), default=ends_at)
+    return Credentials(identity, authorities, certificate, key, server, client, ends_at, hosts, authority_ends_at)
 
 
 def day(seconds: float) -> str:

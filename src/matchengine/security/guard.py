@@ -20,6 +20,7 @@ from matchengine.failures import FailureReason, failure_metadata
 from matchengine.security.background_calls import is_in_background
 from matchengine.security.call_limits import CallLimits
 from matchengine.security.caller import CALLER, CLIENT, REQUEST_MEMORY
+from matchengine.security.expiring_calls import ExpiringCalls
 from matchengine.security.fair_turns import TURNS, FairTurns
 from matchengine.security.identity import AccessRole, Identity, parse_identity
 from matchengine.security.method_roles import LeastRole, least_role
@@ -77,7 +78,8 @@ class Guard:
 
     ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
     in ``calls``, and wait for their ``turns``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
-    methods for clients outside of the check, so it also sees refused calls.
+    methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
+    certificates.
     """
 
     def __init__(
@@ -87,7 +89,9 @@ class Guard:
         calls: OpenCalls,
         turns: FairTurns,
         observe: Callable[[Serve, str, bool], Serve] | None = None,
+        expiring: ExpiringCalls | None = None,
     ) -> None:
+        self._expiring = expiring
         self._observe = observe
         self._identify = identify
         self._limits = limits
@@ -117,7 +121,9 @@ class Guard:
                 self._calls.note_node(context.peer())
             try:
                 await self._admit(call, method, least)
-                return await behaviour(call.request, context)
+                if self._expiring is None or found is None:
+                    return await behaviour(call.request, context)
+                return await self._expiring.serve(found, context, lambda: behaviour(call.request, context))
             except grpc.aio.AbortError as error:
                 # The call refers to its error, and the error's frames to the call.  With many refused calls, collecting
                 # such cycles would stop the node for 10 ms, twice a second.

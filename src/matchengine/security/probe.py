@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.security.folder import AUTHORITIES, CERTIFICATE, KEY
+from matchengine.security.folder import AUTHORITIES, CERTIFICATE, KEY, read_credentials
 from matchengine.security.identity import ANY_NODE, Identity, parse_identity
 
 _TIMEOUT_S: Final = 5.0
@@ -29,8 +29,9 @@ def explain_silence(address: str, folder: str) -> str:
             reason = f"{address} talks TLS, and this client has no certificate (option --tls)"
             return reason if _talks_tls(plain) else ""
         try:
+            read_credentials(Path(folder))  # the client's own certificate may have expired since its start
             _shake_hands(plain, address, Path(folder))
-        except MatchEngineError as error:
+        except (MatchEngineError, ValueError) as error:
             return str(error)
     return ""
 

@@ -23,6 +23,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.histogram import BOUNDS_S, Histogram
 from matchengine.raft.progress import Mode
 from matchengine.raft.types import Role
+from matchengine.security.folder import current
 
 if TYPE_CHECKING:
     from matchengine.engine import EngineStatus, LogFigures
@@ -66,6 +67,7 @@ class MetricsPage:
         is_readable = await self._is_readable()
         families += self._process.collect()
         families += _of_status(status, self._node.config.timing)
+        families += _of_time(self._node)
         if self._node.measurements is not None:
             families += _of_measurements(self._node.measurements)
             families += _of_elections(self._node.measurements)
@@ -175,6 +177,16 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
             yield _family("failure_tolerance", text, _failure_tolerance(status))
     yield from _of_peers(status, timing.tick_ms / 1000)
     yield from _of_traffic(status)
+
+
+def _of_time(node: RaftNode) -> Iterator[Metric]:
+    offset_ns = node.clock.offset_ns
+    text = "How far this node's clock is ahead of the cluster's time; negative if it is behind."
+    yield _family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
+    own = current(node.tls)
+    ends = {} if own is None else {"node": own.ends_at, "authority": own.authority_ends_at}
+    text = "When this node's certificate and that of its authority expire."
+    yield _family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
 
 
 def _failure_tolerance(status: EngineStatus) -> int:

@@ -13,10 +13,11 @@ from matchengine.bind_errors import bind_failure
 from matchengine.edge.connection_watch import ConnectionWatch
 from matchengine.edge.order_connection import OrderConnection
 from matchengine.edge.slices import SLICE_BYTES
-from matchengine.errors import BusyError, ForbiddenError
+from matchengine.errors import BusyError, ForbiddenError, StoppedError
 from matchengine.runtime.connection_limit import most_connections
 from matchengine.runtime.memory_watch import Holder
-from matchengine.security.contexts import identity_in, server_contexts
+from matchengine.security.contexts import expiry_in, identity_in, server_contexts
+from matchengine.security.expiry import Expiry
 from matchengine.security.floods import Floods
 from matchengine.security.handshakes import Handshakes, host_of_peer
 from matchengine.security.identity import AccessRole, Identity
@@ -102,8 +103,12 @@ class OrderEntryPort:
             self.look(asyncio.get_running_loop().time())
 
     def look(self, now_s: float) -> None:
-        """Give up the connections that :mod:`matchengine.edge.connection_watch` finds."""
+        """Give up the connections that :mod:`matchengine.edge.connection_watch` finds, and end expired ones."""
+        own = None if self._node.tls is None else self._node.tls.expired()
         for client in tuple(self._clients):
+            if client.expiry and (own or client.expiry.has_passed):
+                # A client that has a new certificate by now goes on with that.
+                client.connection.fail(StoppedError(str(own or client.expiry)))
             client.look(now_s)
 
     async def _holders(self) -> list[Holder]:
@@ -148,6 +153,7 @@ class _Client(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.connection = OrderConnection(port.order_entry, self)
         self._name = self.host = ""
+        self.expiry: Expiry | None = None
         self._watch = ConnectionWatch(self.connection, self._loop.time())
 
     # --- asyncio ---------------------------------------------------------------------------
@@ -162,6 +168,7 @@ class _Client(asyncio.Protocol):
         certificate = transport.get_extra_info("peercert")
         if certificate is not None:
             self._identify(identity_in(certificate))
+            self.expiry = expiry_in(certificate)
         client = self.connection.caller or str(transport.get_extra_info("peername"))
         self.connection.memory = RequestMemory(node=self._port.memory, client=client)
         self._name = client

@@ -22,6 +22,9 @@ import (
 // this process can reach its socket.
 const callerKey = "matchengine-caller"
 
+// callerEndKey tells it when that certificate ends, in seconds since the epoch.
+const callerEndKey = "matchengine-caller-ends-at"
+
 // access is how this process and its peers know each other.
 type access struct {
 	dial          grpc.DialOption
@@ -47,7 +50,7 @@ func openAccess(folder string) (access, error) {
 	return access{
 		grpc.WithTransportCredentials(peers),
 		[]grpc.ServerOption{
-			grpc.Creds(rankingCredentials{credentials.NewTLS(files.Server())}),
+			grpc.Creds(expiringCredentials{rankingCredentials{credentials.NewTLS(files.Server())}, files}),
 			admitting(func(ctx context.Context) error { return check(ctx, nil) }),
 			grpc.UnaryInterceptor(checkRequest),
 			grpc.StreamInterceptor(checkStream),
@@ -62,6 +65,15 @@ func identityOf(ctx context.Context) string {
 		if info, ok := caller.AuthInfo.(credentials.TLSInfo); ok {
 			return certificates.Identity(info.State)
 		}
+	}
+	return ""
+}
+
+// endOf is when the certificate of a caller ends, or "".
+func endOf(ctx context.Context) string {
+	caller, _ := peer.FromContext(ctx)
+	if info, ok := caller.AuthInfo.(credentials.TLSInfo); ok {
+		return fmt.Sprint(info.State.PeerCertificates[0].NotAfter.Unix())
 	}
 	return ""
 }

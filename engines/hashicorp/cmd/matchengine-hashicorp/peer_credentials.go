@@ -29,7 +29,13 @@ func newPeerCredentials(files *certificates.Folder) peerCredentials {
 func (p peerCredentials) ClientHandshake(
 	ctx context.Context, address string, conn net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
-	return credentials.NewTLS(p.files.Client(p.memberAt(address))).ClientHandshake(ctx, address, conn)
+	ownEnd := p.files.End()
+	secured, info, err := credentials.NewTLS(p.files.Client(p.memberAt(address))).ClientHandshake(ctx, address, conn)
+	if err != nil {
+		return nil, nil, err
+	}
+	// A peer on the other engine refuses the calls of an expired certificate, and leaves their connection open.
+	return closeAtExpiry(secured, info, ownEnd, 0), info, nil
 }
 
 // Clone implements credentials.TransportCredentials.

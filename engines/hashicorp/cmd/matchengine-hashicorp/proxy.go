@@ -114,6 +114,7 @@ func (p *proxy) pass(_ any, client grpc.ServerStream) error {
 	if sent, ok := metadata.FromIncomingContext(ctx); ok {
 		passed := sent.Copy()
 		passed.Set(callerKey, identityOf(ctx)) // whatever the client has sent there
+		passed.Set(callerEndKey, endOf(ctx))
 		ctx = metadata.NewOutgoingContext(ctx, passed)
 	}
 	server, err := p.services.NewStream(ctx, &bothWays, method)

@@ -40,6 +40,7 @@ type files struct {
 	own      tls.Certificate
 	trusted  *x509.CertPool
 	identity string
+	end      time.Time
 }
 
 // Open reads the files in the folder.
@@ -94,6 +95,11 @@ func (f *Folder) Client(id string) *tls.Config {
 			return &own, nil
 		},
 	}
+}
+
+// End is when the certificate ends that new connections show.
+func (f *Folder) End() time.Time {
+	return f.newest().end
 }
 
 // Identity is the URI of a verified certificate, or "" if it has none of ours.
@@ -160,7 +166,7 @@ func read(path string) (files, error) {
 		return files{}, errors.New(filepath.Join(path, authorities) + " has no certificate")
 	}
 	identity := Identity(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}})
-	return files{own, trusted, identity}, nil
+	return files{own, trusted, identity, leaf.NotAfter}, nil
 }
 
 // stamp changes with any of the files.
