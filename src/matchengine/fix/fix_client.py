@@ -108,6 +108,8 @@ class FixClient:
         if not link.is_open:
             raise LogonRefusedError("the client has not waited for the answer to its Logon", 0)
         now = time.time_ns()
+        # Once more, because the exchange may have taken longer than the period lasted.
+        check_logon(logon, self._own_id, self.settings, now)
         self._period = self._period_at(now)
         begins_again = logon.get(141) == "Y" or self._is_over(stored)
         if not begins_again:

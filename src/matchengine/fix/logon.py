@@ -8,7 +8,7 @@ from __future__ import annotations
 from hmac import compare_digest
 
 from matchengine.errors import RefusedError
-from matchengine.fix.codec import Message, frame, pack
+from matchengine.fix.codec import Fields, Message, frame, pack
 from matchengine.fix.fix_session import LOGOUT, logon_fault
 from matchengine.fix.messages import DICTIONARY
 from matchengine.fix.settings import SessionSettings
@@ -53,5 +53,5 @@ def logout_for(logon: Message, refusal: LogonRefusedError, now: int) -> bytes:
         return b""
     # Before FIX 4.2, times have no milliseconds.
     sending_time = format_time(now).partition(".")[0]
-    header = [(49, logon.get(56)), (56, logon.get(49)), (34, refusal.number), (52, sending_time)]
+    header: Fields = [(49, logon.get(56)), (56, logon.get(49)), (34, refusal.number), (52, sending_time)]
     return frame(LOGOUT, pack(header) + pack([(58, str(refusal))]), logon.begin)
