@@ -152,6 +152,15 @@ def test_a_column_is_left_out_by_name_unless_it_is_needed(write):
     assert data.order_flow(write(with_column("Desk", 4)), ignore=["desk", "price"]).equals(data.order_flow(write(CSV)))
 
 
+def test_a_column_that_is_not_known_is_left_out_with_a_warning(write):
+    clean = data.order_flow(write(CSV))
+    with pytest.warns(UserWarning, match="the column Desk is not known") as told:
+        assert data.order_flow(write(with_column("Desk", 4))).equals(clean)
+    assert len(told) == 1
+    with pytest.warns(UserWarning, match="orders: the column desk is not known"):
+        assert sent(clean.append_column("desk", [["x"] * len(clean)])) == sent(clean)
+
+
 class Client(list):
     """Keeps the commands that it is to send."""
 

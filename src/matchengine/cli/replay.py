@@ -69,7 +69,7 @@ def replay(
     engine
         Engine of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     ignore_column
-        Leave out this column of the orders, which would be refused otherwise. The option may be repeated.
+        Leave out this column of the orders, without a refusal or a warning. The option may be repeated.
 
     """
     require_fresh()

@@ -17,7 +17,7 @@ from matchengine.replay.flash import is_flash, load_flash
 from matchengine.replay.lobster import load_lobster
 from matchengine.replay.order_file import COLUMNS, contradiction, read_orders
 from matchengine.replay.source import read_recording
-from matchengine.replay.table_reader import is_remark
+from matchengine.replay.table_reader import leave_out
 from matchengine.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -45,8 +45,8 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
     id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
 
     ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol`` and
-    ``account`` are kept.  A value in another column might change the order, and is refused, unless the column is a
-    remark such as ``time`` or ``note``, or in ``ignore``.  Raises InputError, a ValueError, for a malformed file.
+    ``account`` are kept.  Unless it is in ``ignore``, a column such as ``stop_price`` is refused, and one that is not
+    known is left out with a warning.  Raises InputError, a ValueError, for a malformed file.
     """
     place = Path(expand_home(path))
     ignore = [ignore] if isinstance(ignore, str) else ignore
@@ -118,8 +118,8 @@ def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
                         f"orders: a row has the {name} {value!r}, but they are sent with {destination[name]!r}; "
                         "filter the table, or drop the column"
                     )
-        elif name not in COLUMNS and not is_remark(name) and column.null_count < len(column):
-            raise ValueError(f"orders: the column {name} is not supported, and might change the orders; drop it")
+        elif name not in COLUMNS and column.null_count < len(column):
+            leave_out(name, column.drop_null()[0], "orders")
 
 
 def _check_rows(orders: pa.Table) -> None:

@@ -1,8 +1,9 @@
 """Read a table as people and spreadsheets save it: the one reader of CSV files.
 
 Rules of this file.  Titles above the table, empty rows, and spaces around a cell are passed over; a row with a number
-in it never is.  A value that has two readings is refused.  So is a value in a column that is not known, because it may
-change what its row means.  Every error is an InputError with the file, the line and the cause.
+in it never is.  A value that has two readings is refused.  So is a value in a column that is not read
+but names an attribute of orders; other such columns are left out with a warning.  Every error is an InputError with
+the file, the line and the cause.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import contextlib
 import csv
 import io
 import re
+import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
 from itertools import islice
@@ -32,6 +34,14 @@ _MAX_TITLE_ROWS: Final = 100
 _REMARK: Final = re.compile(
     r"(note|comment|remark|tag|label)s?|description|memo|text|origin|source|strategy"
     r"|date|time|datetime|timestamp|transacttime|seq|sequence|index|row|line|unnamed0|indexlevel0"
+)
+#: Parts of the names that FIX, venues and this program have for what changes an order.  A column without a name,
+#: which is called by its number, may be anything.
+_ATTRIBUTE: Final = re.compile(
+    r"stop|trig|trail|profit|loss|peg|offset|float|display|iceberg|floor|show|visib|hidden|post|maker|reduce|execinst"
+    r"|expir|until|goodtill|valid|tif$|inforce|ioc$|fok$|aon$|partner|oco$|link|selftrade|stp|type|kind|limit|market"
+    r"|price|px$|qty|quant|size|volume|amount|notional|side|symbol|ticker|instrument|security|pair|account|ordid"
+    r"|^number\d"
 )
 _NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
@@ -106,8 +116,8 @@ class TableReader:
     def rows(self, columns: Mapping[str, CellParser], ignore: Collection[str] = ()) -> Iterator[tuple[Any, ...]]:
         """The values of each row, in the order of ``columns``.
 
-        With a header, the cells of a column that it lacks are empty, and other columns have to be empty, remarks, or
-        in ``ignore``.  Without one, ``columns`` are the first cells of a row.
+        With a header, the cells of a column that it lacks are empty, and :func:`leave_out` judges other columns
+        unless they are in ``ignore``.  Without one, ``columns`` are the first cells of a row.
         """
         places, unknown = self._places(columns, ignore) if self._required else ([*range(len(columns))], {})
         width = max(len(self.first), max(places) + 1)
@@ -119,19 +129,15 @@ class TableReader:
                 # Also if the surplus cells are empty: a comma within a number moves the cells behind it.
                 if len(cells) != width:
                     raise ValueError(f"{len(cells)} cells instead of {width}")
-                for place, name in unknown.items():
-                    if cells[place].strip():
-                        raise ValueError(
-                            f"the column {name} is not supported, and its value {cells[place][:40]!r} might change "
-                            "the order; remove the column, or name it as one to ignore"
-                        )
+                for place in [place for place in unknown if cells[place].strip()] if unknown else ():
+                    leave_out(unknown.pop(place), cells[place], self.path)
                 cells.append("")  # for the columns that the header lacks
                 yield tuple(map(getitem, parsed, pick(cells)))
         except (ValueError, csv.Error) as error:
             raise self.error(str(error)) from None
 
     def _places(self, columns: Collection[str], ignore: Collection[str]) -> tuple[list[int], dict[int, str]]:
-        """The place of each column, or -1; and the names of the columns that must be empty, by place."""
+        """The place of each column, or -1; and the names of the other columns, by place."""
         ignored = {*map(column_key, ignore)} - self._required
         wanted = {column_key(name): -1 for name in columns}
         unknown = {}
@@ -144,7 +150,7 @@ class TableReader:
                 if wanted[key] >= 0:
                     raise self.error(f"the header has the column {name} twice")
                 wanted[key] = place
-            elif not is_remark(name):
+            else:
                 unknown[place] = name or f"number {place + 1}"
         return [*wanted.values()], unknown
 
@@ -201,9 +207,16 @@ def column_key(name: str) -> str:
     return re.sub(r"[\W_]", "", name).lower()
 
 
-def is_remark(name: str) -> bool:
-    """Whether a column of this name only describes its row."""
-    return bool(_REMARK.fullmatch(column_key(name)))
+def leave_out(name: str, value: object, table: object) -> None:
+    """Judge a column of ``table`` that has a value and is not read: ValueError if it would change an order."""
+    key = column_key(name)
+    if _ATTRIBUTE.search(key):
+        raise ValueError(
+            f"the column {name} is not supported, and its value {str(value)[:40]!r} might change the order; "
+            "remove the column, or name it as one to ignore"
+        )
+    if not _REMARK.fullmatch(key):
+        warnings.warn(f"{table}: the column {name} is not known, and has no effect on the orders", stacklevel=1)
 
 
 class _ParsedCells(dict[str, Any]):
