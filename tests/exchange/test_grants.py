@@ -7,6 +7,7 @@ from itertools import pairwise
 import pytest
 from exchange_tools import (
     BUY,
+    SELL,
     batch,
     cancel,
     instrument_batch,
@@ -24,13 +25,14 @@ from hypothesis import strategies as st
 
 from matchengine.exchange import grants as grants_module
 from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.grants import LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_grants
+from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_grants, pack_traders
 from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, OrdType, Reason
-from matchengine.exchange_machine import ExchangeStateMachine
+from matchengine.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.raft.types import Entry
+from matchengine.state_machine import finish
 
 NOT_GRANTED = "ACCOUNT_NOT_GRANTED"
 
@@ -214,3 +216,75 @@ def test_what_is_no_grant_is_malformed(data):
     (report,) = reports(engine.execute(data, 0))
     assert report.reason == Reason.MALFORMED_BATCH
     assert engine.grants.all() == {}
+
+
+# --- on every route ------------------------------------------------------------------------
+
+
+def market_with_makers(level=EVERY_ROUTE_LEVEL):
+    """The accounts 1 to 9 offer a lot each; tom has some of them."""
+    market = Market(level)
+    market.send("admin ada", pack_grants("tom", [(2, 3), (5, 5), (8, 9)], is_grant=True))
+    market.orders("admin ada", *(new(1, SELL, 1, 100, account=account) for account in range(1, 10)))
+    return market
+
+
+def accounts_in(answer):
+    return sorted({report.account for report in reports(answer)})
+
+
+@pytest.mark.parametrize(
+    ("client", "level", "told"),
+    [
+        ("trader tom/desk", EVERY_ROUTE_LEVEL, [2, 3, 5, 8, 9]),
+        ("trader tom/desk", EVERY_ROUTE_LEVEL - 1, [*range(1, 10)]),
+        ("admin ada", EVERY_ROUTE_LEVEL, [*range(1, 10)]),
+    ],
+)
+def test_an_answer_has_the_reports_of_granted_accounts(client, level, told):
+    assert accounts_in(market_with_makers(level).send(client, batch(new(2, BUY, 9, 100, account=9)))) == told
+
+
+def test_followers_get_the_reports_that_the_answer_to_few_orders_lacks():
+    exchange = RecordedExchange()
+    exchange.restore(market_with_makers().machine.snapshot())
+    sweep = Entry(9, 1, data=batch(new(2, BUY, 9, 100, account=9)), level=EVERY_ROUTE_LEVEL, client="trader tom")
+    stepwise = b"".join(finish(market_with_makers().machine.begin(sweep)))
+    added = []
+    exchange.history.add = added.append
+    assert exchange.begin_or_answer(sweep) == stepwise
+    assert accounts_in(b"".join(added[0].answer)) == [*range(1, 10)]
+
+
+@pytest.mark.parametrize(
+    ("gateway", "reasons"),
+    [("admin ada", [0, 65, 0, 65, 0, 65]), ("trader tom", [0, 65, 65, 65, 65, 65])],
+)
+def test_a_command_of_a_gateway_needs_the_grants_of_the_gateway_and_of_its_trader(gateway, reasons):
+    market = market_with_makers()
+    market.send("admin ada", pack_grants("eve", [(1, 1)], is_grant=True))
+    market.send("admin ada", pack_grants(32 * "x", [(1, 1)], is_grant=True))
+    orders = [new(10 + place, BUY, 100, 50, account=account) for place, account in enumerate((2, 1, 1, 2, 4, 1))]
+    shares = [("tom", 3), ("eve", 2), ("", 1), (300 * "x", 1)]
+    answer = market.send(gateway, pack_traders(shares, batch(terms(display=10), *orders)))
+    assert [report.reason for report in reports(answer)] == reasons
+
+
+ORDER = batch(new(2, BUY, 1, 50, account=2))
+
+
+@pytest.mark.parametrize(
+    ("data", "level"),
+    [
+        (pack_traders([("tom", 1)], ORDER), EVERY_ROUTE_LEVEL - 1),
+        (pack_traders([("tom", 2)], ORDER), EVERY_ROUTE_LEVEL),
+        (pack_traders([], ORDER), EVERY_ROUTE_LEVEL),
+        (pack_traders([("tom", 1)], ORDER)[:12], EVERY_ROUTE_LEVEL),
+        (pack_traders([("tom", 1)], ORDER)[:-1], EVERY_ROUTE_LEVEL),
+        (pack_traders([("tom", 1)], b"\2" + ORDER[1:]), EVERY_ROUTE_LEVEL),
+        (pack_traders([("", 1)], pack_grants("tom", [(1, 1)], is_grant=True)), EVERY_ROUTE_LEVEL),
+    ],
+)
+def test_traders_without_their_orders_or_below_their_level_are_malformed(data, level):
+    answer = market_with_makers(level).send("admin ada", data)
+    assert [report.reason for report in reports(answer)] == [Reason.MALFORMED_BATCH]

@@ -17,7 +17,7 @@ from matchengine.exchange.gateway_sessions import (
     pack_changes,
     pack_ordered_changes,
 )
-from matchengine.exchange.grants import pack_grants
+from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.raft.types import Entry
 from matchengine.sessions import command_envelope
@@ -36,6 +36,7 @@ BATCHES = (
     + _ORDER
     + pack_ordered_changes([(0, 1, _STORE)])
     + pack_text(1, "second"),
+    pack_traders([("tom", 1)], _SETTINGS[2]),
     *(make(Random(seed), 6) for make in (random_batch, random_unseen_batch) for seed in range(12)),
 )
 

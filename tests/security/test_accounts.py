@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import subprocess
 import sys
 from contextlib import asynccontextmanager
-from itertools import groupby
+from itertools import groupby, product
 
 import grpc
 import pytest
 from library_nodes import PATIENCE_S, TIMING
 
 from matchengine import ExchangeClient, ExchangeReader, RefusedError
+from matchengine.cli.main import main as command_line
 from matchengine.client.exchange import BUY, GTC
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.grpc_endpoints import service_channel
+from matchengine.levels import Levels
 from matchengine.runtime.raft_node import RaftNode
 from matchengine.security.folder import TlsFolder
 from matchengine.security.identity import AccessRole
@@ -171,6 +174,44 @@ def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
     assert refused[0] == 1 and "SetGrants needs the role admin; this is trader tom" in refused[1]
 
 
+def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (address,) = free_addresses(1)
+
+    def access(line):
+        assert command_line(["access", *line.split()]) == 0
+        return capsys.readouterr()
+
+    lines = ("key 7 --trader tom --json", "key 7 --json", "key 8 --json")
+    toms, nobodys, other = (json.loads(access(line).out)["apiKey"] for line in lines)
+    assert command_line(["access", "key", "7", "--trader", "no name"]) == 2
+    assert access("keys").out.splitlines() == [
+        f"{toms}  account 7, trader tom",
+        f"{nobodys}  account 7, no trader",
+        f"{other}  account 8, no trader",
+    ]
+
+    def notes(line):
+        command = [sys.executable, "-m", "matchengine.cli.main", "access", *line.split(), "--addresses", address]
+        return subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+    async def main():
+        config = NodeConfig("a", address, tmp_path / "a", bootstrap=True, feature_level=Levels(3, 6))
+        node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
+        await node.start()
+        try:
+            before = await asyncio.to_thread(notes, "grant tom 7")
+            await node.upgrade(node.machine.newest_levels)
+            return before, await asyncio.to_thread(notes, "revoke tom 7")
+        finally:
+            await node.stop()
+
+    before, after = asyncio.run(main())
+    assert "`matchengine cluster upgrade` raises the level" in before
+    assert "this cluster has no certificates" in after
+    assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]
+
+
 def has_account(message, seen=()):
     """Whether a message names an account, itself or in one of its parts."""
     return any(
@@ -191,32 +232,30 @@ METHODS = {
 
 
 def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
-    """Orders are refused by the exchange, everything else before it is answered."""
+    """Orders are refused by the exchange, everything else before it is answered; also if a gateway asks."""
     assert len(METHODS) == 8
     exchange = Exchange(certificates, tmp_path, ["a"])
 
-    async def followed(channel):
+    async def followed(channel, trader):
         async def requests():
-            yield pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=7))
+            yield pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=7, trader=trader))
             await asyncio.Event().wait()
 
         call = FeedsStub(channel).ManyReports(requests())
         try:
-            assert [part.number for part in (await call.read()).parts] == [1]
+            (part,) = (await call.read()).parts
         except grpc.aio.AioRpcError as error:
             return error.code()
         finally:
             call.cancel()
-        return grpc.StatusCode.OK
+        return grpc.StatusCode.PERMISSION_DENIED if part.refusal else grpc.StatusCode.OK
 
-    async def asked(channel, path, method):
+    async def asked(channel, path, method, trader):
         if path.endswith("/ManyReports"):
-            return await followed(channel)
-        request = (
-            getattr(pb, method.input_type.name)(account=7) if method.input_type.fields_by_name.get("account") else None
-        )
-        if request is None:
-            return await submitted(channel, method)
+            return await followed(channel, trader)
+        if "account" not in method.input_type.fields_by_name:
+            return await submitted(channel, method, trader)
+        request = getattr(pb, method.input_type.name)(account=7, trader=trader)
         if path.endswith("/Order"):
             request.cl_ord_id = 1
         kind = channel.unary_stream if method.server_streaming else channel.unary_unary
@@ -230,10 +269,11 @@ def test_every_method_with_an_account_refuses_the_trader_of_another(certificates
             call.cancel()
         return grpc.StatusCode.OK
 
-    async def submitted(channel, method):
+    async def submitted(channel, method, trader):
         session_id = (await SessionsStub(channel).Open(OpenSessionRequest())).session_id
         order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=BUY, ord_type=pb.ORD_TYPE_LIMIT, price="1", quantity="1")
-        request = pb.SubmitRequest(session_id=session_id, sequence=1, commands=[pb.Command(account=7, new_order=order)])
+        commands = [pb.Command(account=7, trader=trader, new_order=order)]
+        request = pb.SubmitRequest(session_id=session_id, sequence=1, commands=commands)
         stub = getattr(OrderEntryStub(channel), method.name)
         response = await (stub(iter([request])).read() if method.client_streaming else stub(request))
         refused = [report.reason for report in response.reports] == ["ACCOUNT_NOT_GRANTED"]
@@ -245,17 +285,15 @@ def test_every_method_with_an_account_refuses_the_trader_of_another(certificates
             await ada.grant("tom", [(7, 7)])
             await ada.grant("eve", [(0, 6), (8, 9)])
             codes = {}
-            for name in ("tom", "eve", "ada"):
+            for name, trader in product(("tom", "eve", "ada"), ("", "tom", "eve")):
                 channel = service_channel(exchange.members["a"], TlsFolder(exchange.certificates / name))
                 async with channel:
-                    codes[name] = {await asked(channel, path, method) for path, method in METHODS.items()}
+                    codes[name, trader] = {await asked(channel, *each, trader) for each in METHODS.items()}
             return codes
 
     codes = asyncio.run(main())
     assert codes == {
-        "tom": {grpc.StatusCode.OK},
-        "eve": {grpc.StatusCode.PERMISSION_DENIED},
-        "ada": {grpc.StatusCode.OK},
+        names: {grpc.StatusCode.PERMISSION_DENIED if "eve" in names else grpc.StatusCode.OK} for names in codes
     }
 
 

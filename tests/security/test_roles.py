@@ -1,4 +1,7 @@
-"""Every method of every service of a node, called with every kind of certificate."""
+"""Every method of every service of a node, called with every kind of certificate.
+
+``test_roles_in_answers.py`` has what the answers contain, and ``test_roles_in_gateways.py`` the routes of the gateways.
+"""
 
 from __future__ import annotations
 

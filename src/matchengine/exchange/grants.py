@@ -195,11 +195,14 @@ class Grants:
         refused = {account for account in accounts if not self.covers(trader, account, account)}
         return _marked(batch, range(start, end, COMMAND.size), refused) if refused else batch
 
-    def told_to(self, client: str, level: int) -> list[AccountRange] | None:
-        """The accounts of which the answers to a client may have reports; None for all."""
-        if level < EVERY_ROUTE_LEVEL or not client.startswith(TRADER):
+    def told_to(self, batch: bytes, client: str, level: int) -> list[AccountRange] | None:
+        """The accounts of which an answer may have reports, beside the one that each command names; None for all."""
+        if level < EVERY_ROUTE_LEVEL:
             return None
-        return self._ranges.get(_trader(client), [])
+        # A gateway's answer is for its clients, whatever the gateway itself may know.
+        if batch.startswith(_FOR_TRADERS):
+            return []
+        return self._ranges.get(_trader(client), []) if client.startswith(TRADER) else None
 
     # --- snapshots -------------------------------------------------------------------------
 

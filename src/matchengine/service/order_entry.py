@@ -120,7 +120,7 @@ class _Batches:
             what, level = needed_level(command.session for command in commands if command.HasField("session"))
             await require_level(self._node, what, machine=level)
         await self.caught_up()
-        return self._translator.pack(commands, has_sessions=has_sessions)
+        return self._translator.pack(commands, has_sessions=has_sessions, has_key=request.HasField("key"))
 
     async def caught_up(self) -> None:
         """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead."""

@@ -67,10 +67,11 @@ class Translator:
     def __init__(self, node: RaftNode) -> None:
         self._node = node
 
-    def pack(self, commands: Sequence[pb.Command], *, has_sessions: bool = False) -> bytes:
+    def pack(self, commands: Sequence[pb.Command], *, has_sessions: bool = False, has_key: bool = False) -> bytes:
         """One batch; raises InvalidArgumentError when it is too large for a log entry.
 
-        ``has_sessions`` says whether any of the commands changes the session of a gateway.
+        ``has_sessions`` says whether any of the commands changes the session of a gateway.  With ``has_key``, the
+        client of a gateway can ask for the answer itself, so the batch counts as one for traders even if none is named.
         """
         batch = _Batch(engine_of(self._node), level_of(self._node))
         records = [_RECORDS[command.WhichOneof("command")](command, batch) for command in commands]
@@ -82,7 +83,7 @@ class Translator:
         # Some commands consist of two records.
         packed = BATCH_HEADER.pack(VERSION, kind, 0, len(body) // COMMAND.size) + body + rest
         traders = [command.trader for command in commands]
-        if any(traders) and batch.level >= EVERY_ROUTE_LEVEL:
+        if (has_key or any(traders)) and batch.level >= EVERY_ROUTE_LEVEL:
             packed = pack_traders(_shares(traders, records), packed)
         check_size("commands", len(packed))
         return packed
