@@ -8,7 +8,7 @@ import pytest
 
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.logon import LogonRefusedError, check_logon
-from matchengine.fix.schedule import Schedule
+from matchengine.fix.schedule import SessionSchedule
 from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import parse_time
 
@@ -17,7 +17,7 @@ BEFORE, AFTER = "20270105-16:59:59", "20270105-17:00:00"
 
 @pytest.mark.parametrize(("there", "here"), [(BEFORE, AFTER), (AFTER, BEFORE)])
 def test_both_sides_have_to_be_in_the_same_period(there, here):
-    settings = SessionSettings(1, schedule=Schedule(time(17), time(17)))
+    settings = SessionSettings(1, schedule=SessionSchedule(time(17), time(17)))
     (logon,) = Decoder().feed(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, there), (98, 0), (108, 30)])))
     check_logon(logon, "X", settings, parse_time(there))
     with pytest.raises(LogonRefusedError, match="is not in the present period"):

@@ -11,7 +11,7 @@ from tests.docs.page_blocks import run_by
 
 from matchengine.exchange.types import SelfTrade
 from matchengine.fix.fix_session import SECOND
-from matchengine.fix.schedule import Schedule
+from matchengine.fix.schedule import SessionSchedule
 from matchengine.fix.settings import SessionSettings
 from matchengine.fix.settings_file import read_sessions
 
@@ -30,7 +30,7 @@ def read(tmp_path):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_file_of_the_manual(read, encoding):
     (shown,) = run_by(__file__, "docs/fix.md")
-    schedule = Schedule(time(17), time(17), ZoneInfo("America/New_York"))
+    schedule = SessionSchedule(time(17), time(17), ZoneInfo("America/New_York"))
     sessions = read(shown.text, encoding)
     assert sessions == {
         "ALICE": SessionSettings(1, "ACC1", "alice", "correct horse", SelfTrade.CANCEL_OLDEST, schedule=schedule),

@@ -123,7 +123,7 @@ class FixClient:
         return self._trader.session
 
     def _period_at(self, now: int) -> int | None:
-        """See :meth:`Schedule.period_at`; without a schedule there is one period, from 0 on."""
+        """See :meth:`SessionSchedule.period_at`; without a schedule there is one period, from 0 on."""
         return 0 if self.settings.schedule is None else self.settings.schedule.period_at(now)
 
     def _is_over(self, stored: pb.GatewaySession) -> bool:

@@ -10,7 +10,7 @@ from matchengine.fix.fix_session import SECOND
 DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 
 
-class Schedule(NamedTuple):
+class SessionSchedule(NamedTuple):
     """Periods from ``start_time`` up to the next ``end_time``; if both are equal, one begins when the other ends.
 
     A weekly schedule has ``days``: the positions in DAYS of those of the start and of the end.

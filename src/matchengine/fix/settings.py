@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from matchengine.exchange.types import SelfTrade
-from matchengine.fix.schedule import Schedule
+from matchengine.fix.schedule import SessionSchedule
 
 MAX_ACCOUNT: Final = 2**32 - 1
 
@@ -26,4 +26,4 @@ class SessionSettings:
     #: A drop copy: the client gets reports and may ask, but cannot send or change orders.
     is_read_only: bool = False
     #: The numbers begin again in each of its periods.  Without one, the session is always open.
-    schedule: Schedule | None = None
+    schedule: SessionSchedule | None = None

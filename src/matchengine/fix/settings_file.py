@@ -10,7 +10,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from matchengine.exchange.types import SelfTrade
-from matchengine.fix.schedule import DAYS, Schedule
+from matchengine.fix.schedule import DAYS, SessionSchedule
 from matchengine.fix.settings import MAX_ACCOUNT, SessionSettings
 from matchengine.user_files import read_toml
 
@@ -47,7 +47,7 @@ def _settings(place: str, table: object) -> SessionSettings:
     if "start_time" in values:
         days = (values.pop("start_day"), values.pop("end_day")) if "start_day" in values else None
         times = values.pop("start_time"), values.pop("end_time")
-        values["schedule"] = Schedule(*times, values.pop("time_zone", UTC), days)
+        values["schedule"] = SessionSchedule(*times, values.pop("time_zone", UTC), days)
     return SessionSettings(is_read_only=values.pop("read_only", False), **values)
 
 
