@@ -14,6 +14,7 @@ import pytest
 from library_nodes import PATIENCE_S, TIMING
 
 from matchengine import ExchangeClient, ExchangeReader, RefusedError
+from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.main import main as command_line
 from matchengine.client.exchange import BUY, GTC
 from matchengine.cluster.processes import free_addresses
@@ -201,7 +202,7 @@ def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, mo
         await node.start()
         try:
             before = await asyncio.to_thread(notes, "grant tom 7")
-            await node.upgrade(node.machine.newest_levels)
+            await at_leader(address, "", lambda admin, leader: admin.upgrade(leader))
             return before, await asyncio.to_thread(notes, "revoke tom 7")
         finally:
             await node.stop()
