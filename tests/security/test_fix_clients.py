@@ -15,6 +15,7 @@ from matchengine.fix.fix_session import FixSession
 from matchengine.fix.link import FixLink
 from matchengine.fix.messages import DICTIONARY
 from matchengine.fix.times import format_time
+from matchengine.security import expiry
 from matchengine.security.contexts import server_contexts
 from matchengine.security.folder import AUTHORITIES, CERTIFICATE, KEY, TlsFolder
 from matchengine.security.identity import AccessRole, Identity
@@ -89,3 +90,28 @@ def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listen
             server.close()
 
     assert asyncio.run(run()) == answer
+
+
+@pytest.mark.parametrize("holder", ["trader tom", "viewer gateway"])
+def test_a_client_is_logged_out_when_either_certificate_expires(certificates, listener, monkeypatch, holder):
+    gateway, tls = FixGateway(), TlsFolder(listener)
+
+    def expire(_client):
+        """As soon as the client is logged on."""
+        monkeypatch.setattr(expiry.Expiry, "has_passed", property(lambda each: str(each.holder) == holder))
+        monkeypatch.setattr(gateway, "changed", lambda _: None)
+        (link,) = gateway.links
+        link.tick(tls.expired())
+
+    monkeypatch.setattr(gateway, "changed", expire)
+
+    async def run():
+        loop = asyncio.get_running_loop()
+        async with await loop.create_server(
+            lambda: FixLink(gateway), "127.0.0.1", 0, ssl=tls.current.server_context
+        ) as server:
+            await log_on(server.sockets[0].getsockname(), listener, certificates / "ours" / "tom", "tom")
+
+    asyncio.run(run())
+    logout = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
+    assert (logout.type, logout.get(58).partition(" on ")[0]) == ("5", f"the certificate of {holder} expired")
