@@ -69,6 +69,14 @@ def run(tmp_path, nodes, scenario, gateways=1):
     asyncio.run(whole())
 
 
+async def history_of(reader, *, all_reports=False):
+    """The executions of an account, from all pages."""
+    pages = [await reader.executions(all_reports=all_reports)]
+    while pages[-1].more:
+        pages.append(await reader.executions(first=pages[-1].next, all_reports=all_reports))
+    return [report for page in pages for report in page.reports]
+
+
 async def leader_of(cluster):
     async with ExchangeClient(cluster.addresses) as client:
         return cluster.node_at(client.session.leader)

@@ -9,7 +9,7 @@ import time
 from asyncio.subprocess import PIPE
 
 import pytest
-from fix_gateway import leader_of, run
+from fix_gateway import history_of, leader_of, run
 from tests.docs.page_blocks import run_by
 
 from go_programs import module_folder
@@ -76,7 +76,7 @@ def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
         assert {line[0] for line in heard} <= {"0", "F", "I"}
         second.stop()
         async with ExchangeReader(cluster.addresses, account=1) as reader:
-            traded = [report.text_id for report in (await reader.executions()).reports]
+            traded = [report.text_id for report in await history_of(reader)]
             (session,) = [each for each in (await reader.gateway_sessions()).sessions if each.name.endswith("/ALICE")]
         assert traded == names
         sent_there, received_there = numbers_of_trader(tmp_path)

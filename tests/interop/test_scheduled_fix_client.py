@@ -10,11 +10,10 @@ from decimal import Decimal
 from zoneinfo import ZoneInfo
 
 import pytest
-from fix_gateway import FixGateway, leader_of, run
+from fix_gateway import FixGateway, history_of, leader_of, run
 
 from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
 from matchengine.fix.codec import Decoder
-from matchengine.v1 import exchange_pb2 as pb
 from quickfixj import java_command
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
@@ -144,10 +143,7 @@ async def trade(carol, seller, cluster, gateway):
 
 async def compare(carol, cluster):
     async with ExchangeReader(cluster.addresses, account=3) as reader:
-        last, page = {}, pb.ExecutionsResponse(more=True)
-        while page.more:
-            page = await reader.executions(first=page.next, all_reports=True)
-            last |= {each.text_id: each for each in page.reports}
+        last = {each.text_id: each for each in await history_of(reader, all_reports=True)}
     assert Counter(each.ord_status for each in last.values()) == {"2": 40, "1": 1, "0": 1, "4": 1}
     assert carol.status("bad") == "8"
     assert {*carol.sent} == {*carol.orders} == {*last, "bad"}

@@ -94,7 +94,6 @@ class FixGateway:
         """Begin with nothing but what is in the log, as a new process does."""
         config = self._config
         self._tasks = asyncio.TaskGroup()
-        logger.info("waiting for the cluster at %(nodes)s", {"nodes": config.nodes})
         try:
             async with contextlib.AsyncExitStack() as stack:
                 exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
