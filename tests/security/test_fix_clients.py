@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import shutil
 import ssl
 import time
@@ -33,11 +34,15 @@ class FixGateway:
         self.links.add(link)
         return True
 
+    def discard(self, link):
+        self.links.discard(link)
+
     def log_on(self, link, logon):
         session = self.clients[logon.get(49)]
         client = SimpleNamespace(
             receive=lambda _: None,
             is_busy=False,
+            alone=contextlib.nullcontext,
             log_on=lambda link: link.write(bytes(session.output)),
             log_off=lambda *_: session.disconnected("gone"),
         )
