@@ -93,9 +93,8 @@ class WrongClusterError(MatchEngineError):
     """
 
     def __init__(self, address: str, expected: str, found: str) -> None:
-        other = f"cluster {found}" if found else "a cluster without an identity"
         super().__init__(
-            f"{address} answers for {other}, not for cluster {expected}; "
+            f"{address} answers for {cluster_name(found)}, not for cluster {expected}; "
             "correct the addresses, or start this client again if the cluster was replaced"
         )
         self.address = address
@@ -167,6 +166,11 @@ class InputError(MatchEngineError, ValueError):
 
 
 # --- texts ---------------------------------------------------------------------------------
+
+
+def cluster_name(cluster_id: str) -> str:
+    """How messages name the cluster with this identity, which may be empty."""
+    return f"cluster {cluster_id}" if cluster_id else "a cluster without an identity"
 
 
 def text_of(error: BaseException) -> str:

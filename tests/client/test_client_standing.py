@@ -123,6 +123,39 @@ def test_without_a_leader_there_is_no_lag(capsys):
     assert "the cluster has no leader" in capsys.readouterr().err
 
 
+def test_the_status_names_the_cluster(capsys):
+    cluster._show(see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", cluster_id="aa")]}), "a:1"), json=False)
+    assert capsys.readouterr().out.endswith("\ncluster aa\n")
+
+
+@pytest.mark.parametrize(("other", "words"), [("bb", "cluster bb"), ("", "a cluster without an identity")])
+def test_another_cluster_at_the_address_of_a_member_is_named_and_does_not_count(capsys, other, words):
+    stranger = StatusResponse(id="x", role="leader", term=7, applied_index=9, state_hash=b"z", cluster_id=other)
+    own = {"a:1": [ours(9, b"y", "leader", cluster_id="aa")], "b:1": [ours(9, b"y", cluster_id="aa")]}
+    found = see(ScriptedAdmin({**own, "c:1": [stranger]}), "a:1")
+    assert (found.leader.address, found.differing_index, len(found.voters), found.may_fail) == ("a:1", 0, 3, 0)
+    assert cluster._verdict(found) == 1
+    assert f"belong to different clusters: a:1 to cluster aa; c:1 to {words}" in capsys.readouterr().err
+
+
+def test_a_member_that_runs_at_another_address_counts_once():
+    admin = ScriptedAdmin({"new:1": [ours(9, b"y", "leader", id="id-old:1", address="new:1")]})
+
+    async def configuration(_address):
+        return members("old:1")
+
+    admin.configuration = configuration
+    assert [node.address for node in see(admin, "new:1").voters] == ["new:1"]
+
+
+def test_a_node_with_a_new_directory_is_not_taken_for_one_without_a_network(capsys):
+    found = see(ScriptedAdmin({"a:1": [StatusResponse(role="follower")]}), "a:1")
+    (trouble,) = troubles_of(found)
+    assert "its data directory is new; check --data-dir" in trouble
+    assert cluster._verdict(found) == 1
+    assert "no node that answers belongs to a cluster" in capsys.readouterr().err
+
+
 def test_a_foreign_node_has_no_hash():
     stats = {
         "state": "Leader",

@@ -11,16 +11,18 @@ from rich.table import Table
 
 from matchengine import compat
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
-from matchengine.cli.member_troubles import troubles_of
+from matchengine.cli.member_troubles import is_new, troubles_of
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console
 from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels
-from matchengine.client.leader_finder import LeaderFinder, parse_addresses
+from matchengine.client.leader_finder import parse_addresses
 from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, look
-from matchengine.client.session import TIMEOUT_S
-from matchengine.errors import NoLeaderError
+from matchengine.client.server_role import MemberRole
+from matchengine.client.waiting import waiting
+from matchengine.errors import NoLeaderError, cluster_name
 from matchengine.levels import Levels
 from matchengine.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
@@ -52,7 +54,8 @@ def status(
 
     `lag` is the number of entries that the leader has committed and the node has not applied, `heard` the time since
     its last contact with a leader.  State hashes are compared at an index that all nodes have applied; `-` means
-    unknown. Exit code 1: no leader, or state hashes differ.  3: no node answers.  4: a voter does not answer.
+    unknown. Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
+    answers.  4: a voter does not answer.
 
     Parameters
     ----------
@@ -75,7 +78,11 @@ def _show(found: ClusterStatus, json: bool) -> None:
             print(json_line(compat.with_old_status_keys(node)), flush=True)
         return
     console().print(_table(found))
-    for line in (_quorum_line(found), _levels_line(found), *map(printable, troubles_of(found))):
+    for line in (
+        _quorum_line(found),
+        _levels_line(found),
+        *map(printable, _identity_lines(found) + troubles_of(found)),
+    ):
         print(line, flush=True)
 
 
@@ -121,7 +128,7 @@ def upgrade(
 
     """
     levels = Levels.parse(level) if level else None
-    done = run(_upgrade(parse_addresses(addresses), tls, levels, dry_run))
+    done = run(at_leader(addresses, tls, lambda admin, leader: admin.upgrade(leader, levels, dry_run=dry_run)))
     if json:
         print(json_line(_report(done, dry_run)))
         return Exit.OK
@@ -135,15 +142,6 @@ def _report(done: UpgradeResponse, dry_run: bool) -> dict[str, object]:
     members = [{"id": m.id, "address": m.address, "newest_level": _text(m.newest)} for m in done.members]
     levels = {"before": _text(done.before), "after": _text(done.after)}
     return {**levels, "index": done.index, "dry_run": dry_run, "members": members}
-
-
-async def _upgrade(addresses: tuple[str, ...], tls: str, levels: Levels | None, dry_run: bool) -> UpgradeResponse:
-    channels = Channels(tls)
-    try:
-        leader = await LeaderFinder(addresses, channels).find(TIMEOUT_S)
-        return await Admin(channels).upgrade(leader, levels, dry_run=dry_run)
-    finally:
-        await channels.close()
 
 
 def _upgrade_line(done: UpgradeResponse, dry_run: bool) -> str:
@@ -171,10 +169,17 @@ def _levels_line(found: ClusterStatus) -> str:
     return fill(printable(line), 80, subsequent_indent="  ")
 
 
+def _identity_lines(found: ClusterStatus) -> list[str]:
+    own = [f"cluster {found.cluster_id}"] if found.cluster_id else []
+    return own + [f"{node.address} answers for {cluster_name(node.cluster_id or '')}" for node in found.strangers]
+
+
 async def _look(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
     channels = Channels(tls)
     try:
-        found = await look(Admin(channels), addresses, _PATIENCE_S)
+        admin = Admin(channels)
+        with waiting(addresses, admin):
+            found = await look(admin, addresses, _PATIENCE_S)
         if not any(node.answers for node in found.nodes):
             reasons = [reason for address in addresses if (reason := await channels.explain_silence(address))]
             if reasons:
@@ -188,8 +193,14 @@ def _verdict(found: ClusterStatus) -> int:
     if not any(node.answers for node in found.nodes):
         complain("no node answers")
         return Exit.ENVIRONMENT
+    if found.strangers:
+        others = "; ".join(f"{node.address} to {cluster_name(node.cluster_id or '')}" for node in found.strangers)
+        first = next(node.address for node in found.nodes if node.answers)
+        complain(f"the addresses belong to different clusters: {first} to {cluster_name(found.cluster_id)}; {others}")
+        return Exit.FAILED
     if found.leader is None:
-        complain("the cluster has no leader")
+        are_new = all(is_new(node) for node in found.nodes if node.answers)
+        complain("no node that answers belongs to a cluster" if are_new else "the cluster has no leader")
         return Exit.FAILED
     if found.differing_index:
         complain(f"state hashes differ at index {found.differing_index}")
@@ -233,7 +244,7 @@ def _row(node: MemberStatus) -> tuple[str, ...]:
 
 def _role(node: MemberStatus) -> str:
     """The role to show.  The configuration takes precedence over what the node reports, which may be outdated."""
-    if node.suffrage is MemberSuffrage.NONE:
+    if node.suffrage is MemberSuffrage.NONE and node.role is not MemberRole.OTHER_CLUSTER:
         return "non-member"
     if node.suffrage is MemberSuffrage.NONVOTER and node.answers:
         return "nonvoter"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from cyclopts import App, CycloptsError
+from cyclopts import App, CycloptsError, CycloptsPanel, MissingArgumentError
 
 from matchengine.cli.exits import Exit, explained
 
@@ -17,12 +17,23 @@ def _version() -> str:
     return f"{__version__} (kernel: {describe()})"
 
 
+def _usage_error(error: CycloptsError) -> object:
+    """Say that a required option is missing; the parser would speak of its argument, as if it had been given."""
+    argument = error.argument
+    is_absent = type(error) is MissingArgumentError and error.keyword is None and not error.unused_tokens
+    if is_absent and argument is not None and not argument.tokens:
+        command = " ".join(("matchengine", *(error.command_chain or ())))
+        return CycloptsPanel(f"{argument.name} is missing; `{command} --help` has an example.")
+    return CycloptsPanel(error)
+
+
 app = App(
     name="matchengine",
     help="A fault-tolerant order-matching engine: order books replicated through a Raft log over gRPC.",
     version=_version,
     help_format="markdown",
     exit_on_error=False,
+    error_formatter=_usage_error,
     result_action="return_value",
 )
 for _name, _place in {

@@ -20,6 +20,11 @@ def troubles_of(found: ClusterStatus) -> list[str]:
     return [f"{node.id or node.address}: {text}" for node in members for text in _troubles(node)]
 
 
+def is_new(node: MemberStatus) -> bool:
+    """Whether the node answers with an empty log, and no leader is known to have it as a member."""
+    return node.answers and node.suffrage is MemberSuffrage.UNKNOWN and not (node.last_index or node.applied_index)
+
+
 def _troubles(node: MemberStatus) -> list[str]:
     texts = []
     if node.fsync_us > SLOW_SYNC_US:
@@ -28,7 +33,12 @@ def _troubles(node: MemberStatus) -> list[str]:
         )
     if node.lag is not None and node.lag > FAR_BEHIND:
         texts.append(f"{node.lag:,} entries behind; check its CPU time and its disk, and its log for a snapshot")
-    if node.role in _STANDING:
+    if is_new(node):
+        texts.append(
+            "belongs to no cluster, because its data directory is new; check --data-dir, "
+            "or found a cluster with --bootstrap, or add the node to one with `matchengine member add`"
+        )
+    elif node.role in _STANDING:
         texts.append("asks for votes and gets no majority; check the network between it and the others")
     elif node.role is not MemberRole.LEADER and (
         node.last_contact_ms is None or node.last_contact_ms > LONG_SILENCE_MS

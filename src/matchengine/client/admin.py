@@ -43,11 +43,14 @@ class Admin:
 
     def __init__(self, channels: Channels) -> None:
         self._channels = channels
+        #: Whether any node has told its status.
+        self.has_answered = False
 
     async def status(self, address: str, *, state_hash: bool = False, timeout_s: float = ATTEMPT_S) -> StatusResponse:
         """The status of the node; with ``state_hash``, also the hash of its state."""
         stub = ClusterStub(self._channels.get(address))
         response: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
+        self.has_answered = True
         return response
 
     async def try_status(self, address: str) -> StatusResponse | None:

@@ -13,6 +13,7 @@ import grpc
 import msgspec
 
 from matchengine.client.admin import Admin
+from matchengine.client.cluster_check import cluster_of
 from matchengine.client.server_role import MemberRole, role_in, role_of
 from matchengine.levels import Levels
 from matchengine.v1.cluster_pb2 import StatusResponse
@@ -44,6 +45,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     ``suffrage`` is that of the leader's configuration, ``lag`` the number of committed entries that the node has not
     applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest of its program;
     they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or empty.
+    ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
     """
 
     address: str
@@ -63,11 +65,12 @@ class MemberStatus(msgspec.Struct, frozen=True):
     suffrage: MemberSuffrage = MemberSuffrage.UNKNOWN
     lag: int | None = None
     order_entry: str = ""
+    cluster_id: str | None = None
 
     @property
     def answers(self) -> bool:
-        """Whether the node answered at all."""
-        return self.role is not MemberRole.NO_ANSWER
+        """Whether the node answered at all; one of another cluster does not count."""
+        return self.role not in (MemberRole.NO_ANSWER, MemberRole.OTHER_CLUSTER)
 
     @property
     def has_hash(self) -> bool:
@@ -88,6 +91,16 @@ class ClusterStatus:
         for node in nodes:
             if node.has_hash:
                 self._hashes.setdefault(node.applied_index, {})[node.address] = node.state_hash
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster; empty if it has none."""
+        return next((node.cluster_id for node in self.nodes if node.answers and node.cluster_id), "")
+
+    @property
+    def strangers(self) -> list[MemberStatus]:
+        """The addresses that answer for other clusters."""
+        return [node for node in self.nodes if node.role is MemberRole.OTHER_CLUSTER]
 
     @property
     def leader(self) -> MemberStatus | None:
@@ -169,7 +182,7 @@ async def look(admin: Admin, addresses: Sequence[str], patience_s: float, *, wit
     deadline = clock() + patience_s
     while True:
         asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
-        found.note(_each_once(await asyncio.gather(*asked)))
+        found.note(_of_one_cluster(_each_once(await asyncio.gather(*asked)), ids))
         members = await _place(admin, found)
         if found.is_settled or clock() >= deadline:
             if members.keys() <= set(everyone):
@@ -191,6 +204,23 @@ def _each_once(answers: Iterable[tuple[MemberStatus, str]]) -> list[MemberStatus
         if own_address not in found or not found[own_address].answers:
             found[own_address] = node
     return list(found.values())
+
+
+def _of_one_cluster(nodes: Sequence[MemberStatus], ids: Mapping[str, str]) -> list[MemberStatus]:
+    """The nodes as the cluster of the first one sees them; ``ids`` has those of its members, by address."""
+    own = next((node.cluster_id for node in nodes if node.cluster_id is not None), None)
+    answering = {node.id for node in nodes if node.answers and node.cluster_id in (own, None)}
+    seen = []
+    for node in nodes:
+        # A member that has moved answers at another address, and counts only there.
+        member = ids.get(node.address, "")
+        has_moved = bool(member) and member in answering
+        if node.cluster_id not in (own, None):
+            absent = "" if has_moved else member
+            seen.append(MemberStatus(node.address, absent, MemberRole.OTHER_CLUSTER, cluster_id=node.cluster_id))
+        elif node.answers or not has_moved:
+            seen.append(node)
+    return seen
 
 
 async def _place(admin: Admin, found: ClusterStatus) -> dict[str, str]:
@@ -248,6 +278,7 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         _levels(status, "active_levels"),
         _levels(status, "newest_levels"),
         order_entry=status.order_entry,
+        cluster_id=cluster_of(status),
     )
 
 

@@ -20,6 +20,8 @@ class MemberRole(StrEnum):
     #: One that this program does not know.
     UNKNOWN = "unknown"
     NO_ANSWER = "no answer"
+    #: A node of another cluster answers at the address.
+    OTHER_CLUSTER = "other cluster"
 
 
 _BY_NUMBER: Final = {

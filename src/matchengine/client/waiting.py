@@ -6,9 +6,7 @@ import asyncio
 import logging
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from typing import Final
-
-from matchengine.client.channel_pool import ClusterIdentity
+from typing import Final, Protocol
 
 logger = logging.getLogger(__name__)
 
@@ -16,8 +14,14 @@ logger = logging.getLogger(__name__)
 SILENT_S: Final = 1.0
 
 
+class Contact(Protocol):
+    """What knows whether a cluster is there."""
+
+    has_answered: bool
+
+
 @contextmanager
-def waiting(addresses: Sequence[str], cluster: ClusterIdentity) -> Generator[None]:
+def waiting(addresses: Sequence[str], cluster: Contact) -> Generator[None]:
     """Log one line if the block takes longer than a second, and ``cluster`` has not answered until then."""
 
     def tell() -> None:

@@ -13,7 +13,7 @@ from matchengine.config import NodeConfig
 from matchengine.engine import EngineStatus, Outcome
 from matchengine.engines.cluster_identity import new_identity
 from matchengine.engines.outlasting import outlast
-from matchengine.errors import BusyError, NotLeaderError, RefusedError
+from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_name
 from matchengine.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
 from matchengine.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.raft.types import Index, Server
@@ -227,9 +227,9 @@ class FeatureLevels:
         if answer is None:
             return
         if answer.cluster_id not in ("", self.cluster_id):
-            own = f"cluster {self.cluster_id}" if self.cluster_id else "this one"
             raise RefusedError(
-                f"{change.address} belongs to another cluster, {answer.cluster_id}, not to {own}; "
+                f"{change.address} belongs to another cluster, {answer.cluster_id}, "
+                f"not to {cluster_name(self.cluster_id)}; "
                 "correct the address, or start a node with an empty data directory there"
             )
         if answer.id in ("", change.server_id) and not answer.newest.covers(active):
