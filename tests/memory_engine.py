@@ -38,6 +38,7 @@ class MemoryEngine:
     """
 
     has_founded = False
+    cluster_id = ""
     machine_is_readable = True
 
     def __init__(self, log: MemoryLog, config: NodeConfig, listener: Listener) -> None:
@@ -81,6 +82,9 @@ class MemoryEngine:
 
     async def open(self) -> None:
         pass
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        self.cluster_id = cluster_id
 
     def add_to(self, server: Any) -> None:
         pass

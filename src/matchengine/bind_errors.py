@@ -1,10 +1,11 @@
-"""Explains why an address cannot be bound, and how to fix it."""
+"""Tries addresses before a server binds them, explains why one cannot be bound, and how to fix it."""
 
 from __future__ import annotations
 
 import errno
 import socket
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeAlias
 
 #: As :func:`socket.getaddrinfo` returns it.
@@ -34,13 +35,28 @@ def bind_failure(field: str, address: str) -> str:
     return f"{field}: cannot bind {address}: {reason}; {remedy}"
 
 
-def can_bind(address: str) -> bool:
-    """Whether ``address`` (host:port) can be bound, for a name at least one of its addresses; blocks as above."""
-    try:
-        places = _places(address)
-    except OSError:
-        return False
-    return any(_error(place) is None for place in places)
+def reserve(addresses: Mapping[str, str]) -> ExitStack:
+    """Bind the address of each field, without listening, until the result is closed; blocks as above.
+
+    Raises OSError with the text of :func:`bind_failure`.  Of the addresses of a name, one is enough.
+    """
+    with ExitStack() as reserved:
+        for field, address in addresses.items():
+            bound = [reserved.enter_context(each) for each in _reserved(address)]
+            if not bound:
+                raise OSError(bind_failure(field, address))
+        return reserved.pop_all()
+
+
+def _reserved(address: str) -> Iterator[socket.socket]:
+    with suppress(OSError):
+        for place in _places(address):
+            # Only a socket without SO_REUSEADDR keeps others out while it does not listen.  But it cannot be bound
+            # while connections of the node's last run are closing.
+            for may_reuse in (False, True):
+                with suppress(OSError):
+                    yield _bound(place, may_reuse=may_reuse)
+                    break
 
 
 def _reason(address: str) -> tuple[str, bool]:
@@ -66,11 +82,18 @@ def _places(address: str) -> Sequence[_Place]:
 
 
 def _error(place: _Place) -> OSError | None:
-    family, kind, protocol, _, address = place
     try:
-        with socket.socket(family, kind, protocol) as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.bind(address)
+        _bound(place, may_reuse=True).close()
     except OSError as error:
         return error
     return None
+
+
+def _bound(place: _Place, *, may_reuse: bool) -> socket.socket:
+    family, kind, protocol, _, address = place
+    with ExitStack() as unless_bound:
+        made = unless_bound.enter_context(socket.socket(family, kind, protocol))
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, may_reuse)
+        made.bind(address)
+        unless_bound.pop_all()
+    return made

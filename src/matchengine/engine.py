@@ -217,6 +217,15 @@ class Engine(Protocol):
         ...
 
     @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster as the data directory has it, or ``""``."""
+        ...
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """Write it there; blocks, and raises OSError."""
+        ...
+
+    @property
     def service_address(self) -> str:
         """Where the node's gRPC server must listen.  Clients use the node's address in any case."""
         ...

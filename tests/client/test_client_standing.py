@@ -357,7 +357,7 @@ def upgrade(answer, *arguments):
     """``matchengine cluster upgrade`` at a leader that answers so: exit code, and what it was asked."""
     leader = ScriptedLeader(answer)
 
-    async def scripted(addresses, _tls, levels, dry_run):
+    async def scripted(_addresses, _tls, call):
         server = grpc.aio.server()
         if answer is not None:
             add_ClusterServicer_to_server(leader, server)
@@ -365,13 +365,13 @@ def upgrade(answer, *arguments):
         await server.start()
         channels = Channels()
         try:
-            return await Admin(channels).upgrade(f"127.0.0.1:{port}", levels, dry_run=dry_run)
+            return await call(Admin(channels), f"127.0.0.1:{port}")
         finally:
             await channels.close()
             await server.stop(None)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(cluster, "_upgrade", scripted)
+        patch.setattr(cluster, "at_leader", scripted)
         return main(["cluster", "upgrade", *arguments]), leader.asked
 
 

@@ -12,7 +12,7 @@ from tests.integration.conftest import COMMAND, ENVIRONMENT
 
 from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import SessionClosedError
+from matchengine.errors import WrongClusterError
 from matchengine.fix.reports import exec_id
 
 pytestmark = pytest.mark.integration
@@ -97,7 +97,7 @@ def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_p
             )
             assert "sessions closed: 1" in made.out, made.err
             await asyncio.to_thread(start_node("nodeC", address=place).leads)
-            with pytest.raises(SessionClosedError):
+            with pytest.raises(WrongClusterError):
                 await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=4)
 
         return lost

@@ -26,6 +26,8 @@ from matchengine.exchange_machine import ExchangeStateMachine
 from matchengine.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
@@ -196,6 +198,11 @@ async def rules_are_set(channel, rules):
         await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
 
 
+async def identity_is_told(_cluster, channel):
+    """Before, the status has none."""
+    return bool((await ClusterStub(channel).Status(StatusRequest())).cluster_id)
+
+
 async def keys_are_remembered(_cluster, channel):
     """Before, each of the two batches is executed."""
     sessions = SessionsStub(channel)
@@ -228,6 +235,7 @@ FEATURES = [
     Feature("sessions are closed by name", Levels(1, 0), sessions_are_closed_by_name),
     Feature("commands share entries", Levels(2, 0), commands_share_entries),
     Feature("large commands are compressed", Levels(3, 0), large_commands_are_compressed),
+    Feature("the cluster has an identity", Levels(4, 0), identity_is_told),
     Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),

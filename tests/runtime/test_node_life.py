@@ -132,16 +132,12 @@ def test_a_node_that_fails_while_it_starts_leaves_nothing_running(
     tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def scenario() -> None:
-        loop, failing = asyncio.get_running_loop(), node(tmp_path, Counter())
+        failing = node(tmp_path, Counter())
 
-        async def fail() -> None:
+        def fail(*_: object) -> None:
             failing._engine.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
 
-        def can_bind(_address: str) -> bool:
-            asyncio.run_coroutine_threadsafe(fail(), loop).result()
-            return True
-
-        monkeypatch.setattr(raft_node, "can_bind", can_bind)
+        monkeypatch.setattr(raft_node, "add_port", fail)
         with pytest.raises(StorageError, match="gone"):
             await failing.start()
         assert all(task.cancelling() for task in failing._companions)

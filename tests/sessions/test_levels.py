@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import pytest
 
 from matchengine.errors import NewerVersionError
-from matchengine.levels import MAX_LEVEL, NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.levels import CLUSTER_IDENTITY, MAX_LEVEL, NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.raft.types import Entry
 from matchengine.sessions import (
     ENVELOPE,
@@ -108,3 +108,13 @@ def test_at_level_0_a_snapshot_has_the_form_of_older_programs():
 def test_a_program_from_before_levels_stops_at_a_raised_level():
     """It knows envelopes of version 1 only, and stops at any newer one."""
     assert raise_levels_envelope(Levels(1, 0))[0] == 2
+
+
+def test_the_first_identity_from_its_level_on_stays_also_in_a_snapshot():
+    machine, restored = SessionMachine(LevelReader()), SessionMachine(LevelReader())
+    put(machine, 1, raise_levels_envelope(Levels(CLUSTER_IDENTITY - 1, 0), 9))
+    assert machine.cluster_id == ""
+    put(machine, 2, raise_levels_envelope(Levels(CLUSTER_IDENTITY, 0), 10))
+    put(machine, 3, raise_levels_envelope(Levels(CLUSTER_IDENTITY, 1), 11))
+    restored.restore(machine.snapshot())
+    assert machine.cluster_id == restored.cluster_id == "000000000000000a"

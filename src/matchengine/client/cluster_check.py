@@ -68,7 +68,7 @@ async def confirm_cluster(address: str, addresses: Sequence[str], channels: Chan
     status = await status_at(address, channels) if channels.cluster.id else None
     if status is not None and not await is_usable(address, status, addresses, channels):
         return False
-    await learn_cluster([address, *addresses], channels)
+    await learn_cluster([*addresses, address], channels)
     return True
 
 

@@ -1,13 +1,18 @@
-"""Creates the engine of a node."""
+"""Creates the engine of a node, and reserves the ports that the node needs with it."""
 
 from __future__ import annotations
 
+from contextlib import ExitStack
+from pathlib import Path
+
+from matchengine.bind_errors import reserve
 from matchengine.config import NodeConfig
 from matchengine.engine import Engine, EngineName, Listener
 from matchengine.engines.hashicorp.hashicorp_engine import HashicorpEngine
 from matchengine.engines.native.native_engine import NativeEngine
 from matchengine.security.folder import TlsFolder
 from matchengine.state_machine import StateMachine
+from matchengine.storage.data_dir import is_used
 
 
 def make_engine(config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsFolder | None = None) -> Engine:
@@ -15,3 +20,15 @@ def make_engine(config: NodeConfig, machine: StateMachine, listener: Listener, t
     if config.engine == EngineName.HASHICORP:
         return HashicorpEngine(config, machine, listener)
     return NativeEngine(config, machine, listener, tls)
+
+
+def reserve_ports(config: NodeConfig) -> ExitStack:
+    """Keep the node's ports from others until the result is closed; blocks, and raises OSError if one is taken."""
+    grpc_port = {"listen" if config.listen else "address": config.listen_address}
+    others = {field: address for field in ("order_entry", "metrics") if (address := getattr(config, field))}
+    if config.engine != EngineName.HASHICORP:
+        return reserve(grpc_port | others)
+    # The Raft process binds this port itself, before it writes.  That of a killed node may have it a moment longer.
+    if not is_used(Path(config.data_dir)):
+        reserve(grpc_port).close()
+    return reserve(others)

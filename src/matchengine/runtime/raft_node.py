@@ -13,13 +13,15 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 
 import grpc
 
-from matchengine.bind_errors import bind_failure, can_bind
+from matchengine.bind_errors import bind_failure
+from matchengine.cluster_calls import OtherClusters
 from matchengine.config import NodeConfig
 from matchengine.edge import linearizable_read
 from matchengine.edge.command_gatherer import CommandGatherer
 from matchengine.engine import Done, EngineStatus, Failure, LocalReplica, Outcome, Settle
-from matchengine.engines.choose import make_engine
-from matchengine.engines.outlasting import outlast
+from matchengine.engines.choose import make_engine, reserve_ports
+from matchengine.engines.cluster_identity import keep_identity
+from matchengine.engines.outlasting import outlast, outlast_opening
 from matchengine.errors import (
     BusyError,
     MachineError,
@@ -139,7 +141,7 @@ class RaftNode:
     # --- life ------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Open the data directory, bind the address, and take part in the cluster.
+        """Bind the ports, open the data directory, and take part in the cluster.
 
         Raises StorageError (directory unusable), OSError (address unusable), or what stopped the node meanwhile.
         A node starts once: StoppedError for the second time.
@@ -154,7 +156,11 @@ class RaftNode:
         quiet_grpc()
         self._loop = asyncio.get_running_loop()
         self._reader = LeaderReader(self.config.timing.election_timeout_ms / 1000, self.tls)
-        await self._engine.open()
+        # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
+        with await outlast_opening(asyncio.to_thread(reserve_ports, self.config)):
+            await self._engine.open()
+        if isinstance(self.machine, SessionMachine):
+            self.run_until_stopped(keep_identity(self.machine, self._engine))
         self._running = True
         try:
             await self._serve()
@@ -183,6 +189,7 @@ class RaftNode:
             config.client_calls, config.client_open_calls, config.client_memory * 2**20, self.request_memory
         )
         observe = None if self.measurements is None else self.measurements.calls.observe
+        self._server.add_generic_rpc_handlers((OtherClusters(config.id, lambda: self.cluster_id),))
         services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe))
         self._engine.add_to(services)
         for add in self._services:
@@ -197,9 +204,6 @@ class RaftNode:
 
     async def _bind(self, address: str, tls: TlsFolder | None) -> None:
         field = "listen" if self.config.listen else "address"
-        # For an address that it cannot bind, gRPC writes a line of its own to stderr, which may be a log in JSON.
-        if not address.startswith("unix:") and not await asyncio.to_thread(can_bind, address):
-            raise OSError(await asyncio.to_thread(bind_failure, field, address))
         try:
             add_port(self._server, address, tls)
         except RuntimeError as error:
@@ -518,6 +522,11 @@ class RaftNode:
     def is_stopping(self) -> bool:
         """Whether this node was asked to stop, or has failed."""
         return self._stopping
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the node's cluster; ``""`` below library level 4, and before the node has joined it."""
+        return self.feature_levels.cluster_id or (self._engine.cluster_id if self._running else "")
 
     @property
     def term(self) -> Term:

@@ -88,6 +88,7 @@ class ClusterService(ClusterServicer):
             active_levels=_wire_levels(levels.active),
             newest_levels=_wire_levels(levels.newest),
             order_entry=self._node.config.order_entry_address,
+            cluster_id=self._node.cluster_id,
             clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
         )
 

@@ -59,7 +59,8 @@ func runBridged(s settings, b *bridge) (err error) {
 	}
 	stores.logs = stampedLog{stores.logs, &b.stamp}
 	b.logs, b.snapshots = stores.logs, stores.snapshots
-	node, err := openNode(s, b, stores, access.dial)
+	cluster := newClusterIdentity(s)
+	node, err := openNode(s, b, stores, access.dial, grpc.WithPerRPCCredentials(cluster))
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,8 @@ func runBridged(s settings, b *bridge) (err error) {
 	if s.memory > 0 {
 		go newMemoryWatch(port, int64(s.memory)<<20).keep()
 	}
-	server := grpc.NewServer(slices.Concat(access.serverOptions, services.serverOptions(), refuseMalformed())...)
+	options := slices.Concat(access.serverOptions, services.serverOptions(), cluster.serverOptions(), refuseMalformed())
+	server := grpc.NewServer(options...)
 	node.transport.Register(server)
 	b.serve(node.raft)
 	return server.Serve(port)

@@ -61,8 +61,8 @@ func openWal(folder string, stop func(error)) (*stores, error) {
 }
 
 // openNode starts Raft on these stores, and founds a cluster when the settings ask for one.
-func openNode(s settings, machine raft.FSM, kept *stores, dial grpc.DialOption) (*node, error) {
-	peers := transport.New(raft.ServerAddress(s.address), append(reconnecting(s.electionTimeout), dial))
+func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOption) (*node, error) {
+	peers := transport.New(raft.ServerAddress(s.address), append(reconnecting(s.electionTimeout), dial...))
 	r, err := raft.NewRaft(configure(s), machine, kept.logs, kept.stable, kept.snapshots, peers.Transport())
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)

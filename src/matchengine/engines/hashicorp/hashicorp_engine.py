@@ -170,6 +170,15 @@ class HashicorpEngine:
         return self
 
     @property
+    def cluster_id(self) -> str:
+        """See :class:`matchengine.engine.Engine`."""
+        return self._data_dir.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """See :class:`matchengine.engine.Engine`."""
+        self._data_dir.keep_cluster_id(cluster_id)
+
+    @property
     def service_address(self) -> str:
         """A private socket: the Raft process listens at the node's address and forwards calls to the services."""
         return f"unix:{self._folder.socket_path('services')}"

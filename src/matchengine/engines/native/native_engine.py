@@ -139,7 +139,13 @@ class NativeEngine:
         self._worker = WorkerThread(self._loop)
         snapshots = self._storage.snapshots
         self._network = GrpcNetwork(
-            config.id, config.address, timing, lambda meta: (meta.size, snapshots.open(meta)), self._loop, self._tls
+            config.id,
+            config.address,
+            timing,
+            lambda meta: (meta.size, snapshots.open(meta)),
+            self._loop,
+            self._tls,
+            lambda: self.cluster_id,
         )
         self._measured = MeasuredNetwork(self._network) if config.metrics else None
         self.replica = Replica(
@@ -164,6 +170,15 @@ class NativeEngine:
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, rest)
         self._quiescence = Quiescence(self.replica, rest, self._ticker, self._network)
         self._storage.watch(self._storage_failed)
+
+    @property
+    def cluster_id(self) -> str:
+        """See :class:`matchengine.engine.Engine`."""
+        return self._storage.data_dir.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """See :class:`matchengine.engine.Engine`."""
+        self._storage.data_dir.keep_cluster_id(cluster_id)
 
     @property
     def service_address(self) -> str:
