@@ -70,7 +70,7 @@ def test_a_gateway_waits_for_its_cluster_and_stays_with_it(tmp_path):
             node.start()
             await cluster.until("the gateway ends", has_ended)
             assert gateway.exit_code == 3
-            assert "another cluster" in gateway.last_words()
+            assert "answers for cluster" in gateway.last_words()
         finally:
             for client in gateway.clients:
                 client.disconnect()
