@@ -42,7 +42,7 @@ def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
 
     async def use():
         session = OrderSession(["a:1"], "", ClusterIdentity())
-        session._has_keys, batch = True, KeyedBatch([pb.Command()], pb.IdempotencyKey())
+        batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
 
         async def codes():
             sending = (session.send(batch, inf) for _ in range(3))

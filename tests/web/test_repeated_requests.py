@@ -5,6 +5,7 @@ import json
 import shutil
 import time
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 from running_gateway import RunningGateway, kill_leader, running_market, signed_request
@@ -218,13 +219,17 @@ def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_cluster
 
 
 async def upgrade(trader, cluster):
-    for held in ("6", "9"):
+    for held, told in (("6", "`matchengine cluster upgrade`"), ("9", "the gateway keeps to cluster")):
+        await cluster.until(f"the log has {told}", partial(has_logged, trader.gateway, told))
         order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
         assert [(await order())["status"] for _ in range(2)] == ["FILLED"] * 2
         assert (await trader.sign("DELETE", "order", symbol="ACME", orderId=99)())["code"] == -2011
         assert await trader.held() == held
         await cluster.admin.upgrade(cluster.addresses[0])
-    assert (trader.gateway.folder / "web.log").read_text().count("`matchengine cluster upgrade`") == 1
+
+
+async def has_logged(gateway, text):
+    return text in (gateway.folder / "web.log").read_text()
 
 
 async def replace(trader, cluster, data_dir):
@@ -238,4 +243,4 @@ async def replace(trader, cluster, data_dir):
     assert stream.close_reason == "the nodes answer for another cluster"
     for request in (trader.sign("POST", "order", **MARKET), trader.sign("GET", "account")):
         assert "not for cluster" in (await request())["detail"]
-    assert "not for cluster" in (trader.gateway.folder / "web.log").read_text()
+    assert await has_logged(trader.gateway, "not for cluster")

@@ -119,9 +119,12 @@ def make_application(gateway: WebGateway) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(_app: Starlette) -> AsyncIterator[None]:
+        identifying = asyncio.create_task(gateway.cluster.identify())
         try:
             yield
         finally:
+            identifying.cancel()
+            await asyncio.wait([identifying])
             await gateway.close()
 
     methods = [

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from collections import deque
 from collections.abc import Sequence
@@ -13,14 +14,18 @@ from starlette.websockets import WebSocket
 
 from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.client.cluster_check import learn_cluster
 from matchengine.client.leader_finder import parse_addresses
 from matchengine.client.member_status import ClusterStatus, MemberStatus, look
-from matchengine.levels import KEYED_COMMANDS, Levels
+from matchengine.errors import WrongClusterError
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.web.connection import Backlog, WebConnection
 from matchengine.web.frames import StreamEvents
+from matchengine.web.order_session import has_keys
 from matchengine.web.shared_feed import Subscriber
+
+logger = logging.getLogger(__name__)
 
 #: Between two looks at the nodes, however many pages are open.
 _PAUSE_S: Final = 1.0
@@ -30,6 +35,10 @@ _PATIENCE_S: Final = 1.0
 #: With more entries between two looks, nodes are seldom at one index.  Asking again for their hashes would not help.
 _BUSY_ENTRIES: Final = 200
 _MOST_LEADERS: Final = 100
+_BELOW_LEVEL: Final = (
+    "until `matchengine cluster upgrade` has raised the feature level to 4.7, a request that comes twice is executed "
+    "twice, and the gateway cannot tell this cluster from another one"
+)
 
 
 class ClusterWatch:
@@ -54,6 +63,23 @@ class ClusterWatch:
             self._watching.cancel()
             await asyncio.wait([self._watching])
         await self._channels.close()
+
+    async def identify(self) -> None:
+        """Ask until the cluster's identity is known.  It may not be up yet, or get one only by a later upgrade."""
+        cluster, told = self._channels.cluster, ""
+        while True:
+            try:
+                await learn_cluster(self._addresses, self._channels)
+                trouble = _BELOW_LEVEL if cluster.has_answered else ""
+            except WrongClusterError as error:
+                trouble = str(error)
+            if cluster.id:
+                logger.info("the gateway keeps to cluster %(cluster)s", {"cluster": cluster.id})
+                return
+            if trouble != told:
+                logger.warning("%(trouble)s", {"trouble": trouble})
+            told = trouble
+            await asyncio.sleep(_PAUSE_S)
 
     def subscribe(self, subscriber: Subscriber) -> None:
         """Tell ``subscriber`` the nodes after each look at them."""
@@ -110,9 +136,7 @@ class ClusterWatch:
             "hashIndex": self._hashed.common_index,
             "leaders": list(self._leaders),
             "totals": self._totals,
-            "executesOnce": any(
-                node.level and Levels.parse(node.level).library >= KEYED_COMMANDS for node in self._found.nodes
-            ),
+            "executesOnce": has_keys(self._channels.cluster),
         }
 
     def _node(self, node: MemberStatus) -> dict[str, Any]:

@@ -7,12 +7,9 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
-from matchengine.client.admin import Admin
 from matchengine.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.client.exchange import ExchangeClient, KeyedBatch
-from matchengine.client.leader_finder import LeaderFinder
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
-from matchengine.levels import KEYED_COMMANDS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
 from matchengine.web.api_errors import ApiError
@@ -21,6 +18,11 @@ logger = logging.getLogger(__name__)
 
 #: Less than the time for which clients of Binance wait.
 TIMEOUT_S: Final = 8.0
+
+
+def has_keys(cluster: ClusterIdentity) -> bool:
+    """Whether the cluster is known to honour idempotency keys: they come with the same level as its identity."""
+    return bool(cluster.id)
 
 
 def _not_sent() -> ApiError:
@@ -44,8 +46,6 @@ class OrderSession:
         self._cluster = cluster
         self._client: ExchangeClient | None = None
         self._opening = asyncio.Lock()
-        #: Whether the cluster is known to have the level for idempotency keys.  Levels never fall.
-        self._has_keys = False
 
     async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
         """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
@@ -61,11 +61,10 @@ class OrderSession:
         try:
             async with asyncio.timeout_at(deadline_s):
                 client = await self._open()
-                # Nodes that know no keys would end the session for a batch without commands.
-                if not batch.commands and not await self._finds_keys(client):
-                    return pb.SubmitResponse()
         except (TimeoutError, NoLeaderError) as error:
             raise _not_sent() from error
+        if not (batch.commands or has_keys(self._cluster)):
+            return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
         try:
             async with asyncio.timeout_at(deadline_s):
                 answer = await self._apply(client, batch)
@@ -76,7 +75,7 @@ class OrderSession:
         return answer
 
     async def _apply(self, client: ExchangeClient, batch: KeyedBatch) -> pb.SubmitResponse:
-        may_repeat = self._has_keys
+        may_repeat = has_keys(self._cluster)
         try:
             return await client.apply(batch)
         except (RefusedError, UnknownOutcomeError):
@@ -101,22 +100,7 @@ class OrderSession:
                     self._addresses, tls=self._tls, name="web", timeout_s=TIMEOUT_S, cluster=self._cluster
                 )
                 self._client = await client.__aenter__()
-                if not await self._finds_keys(client):
-                    logger.warning(
-                        "a request that comes twice is executed twice, until `matchengine cluster upgrade` has raised "
-                        "the library level to %(level)s",
-                        {"level": KEYED_COMMANDS},
-                    )
             return self._client
-
-    async def _finds_keys(self, client: ExchangeClient) -> bool:
-        """Whether the cluster has the level for idempotency keys now; NoLeaderError if there is none to ask."""
-        while not self._has_keys:
-            leader = await LeaderFinder(self._addresses, client.channels).find(TIMEOUT_S)
-            if (status := await Admin(client.channels).try_status(leader)) is not None:
-                self._has_keys = status.active_levels.library >= KEYED_COMMANDS
-                break
-        return self._has_keys
 
     async def close(self) -> None:
         """End the session."""
