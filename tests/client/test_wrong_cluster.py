@@ -78,12 +78,15 @@ def test_addresses_of_two_clusters_are_refused_before_anything_is_used(play):
     async def scenario(found):
         nodes = [await found(), await found()]
         both = [node.config.address for node in nodes]
-        words = f"{both[1]} answers for cluster {nodes[1].cluster_id}, not for cluster {nodes[0].cluster_id}"
+        clusters = {node.config.address: node.cluster_id for node in nodes}
         async with ExchangeReader(both) as reader:
             opening = ExchangeClient(both).__aenter__()
             for call in (opening, reader.depth("ACME"), reader.depth("NONE"), anext(reader.reports(after=0))):
-                with pytest.raises(WrongClusterError, match=words):
+                with pytest.raises(WrongClusterError) as raised:
                     await call
+                error = raised.value
+                assert error.found == clusters[error.address]
+                assert {error.expected, error.found} == set(clusters.values())
         assert [len(node.machine) for node in nodes] == [0, 0], "no session stays open"
 
     play(scenario)
