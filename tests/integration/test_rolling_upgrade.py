@@ -143,6 +143,17 @@ async def accounts_are_granted(_cluster, channel):
         await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
 
 
+async def traders_of_gateways_need_grants(_cluster, channel):
+    """Before, the trader of a command is ignored."""
+    sessions = SessionsStub(channel)
+    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
+    commands = [pb.Command(account=8, trader="nobody", cancel=pb.CancelOrder(orig_cl_ord_id=1))]
+    request = pb.SubmitRequest(session_id=session, sequence=1, commands=commands)
+    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
+    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    return report.reason == "ACCOUNT_NOT_GRANTED"
+
+
 async def orders_float(_cluster, channel):
     """Before, the command is an unknown one; afterwards, an order that is immediate cannot float."""
     sessions = SessionsStub(channel)
@@ -247,6 +258,7 @@ FEATURES = [
     Feature("bands cancel orders", Levels(0, 4), bands_cancel_orders),
     Feature("bands are static", Levels(0, 6), bands_are_static),
     Feature("market orders have amounts", Levels(0, 6), market_orders_have_amounts),
+    Feature("traders of gateways need grants", Levels(0, 7), traders_of_gateways_need_grants),
 ]
 
 

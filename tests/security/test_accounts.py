@@ -175,6 +175,7 @@ def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
     assert refused[0] == 1 and "SetGrants needs the role admin; this is trader tom" in refused[1]
 
 
+@pytest.mark.long
 def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (address,) = free_addresses(1)
@@ -203,12 +204,13 @@ def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, mo
         try:
             before = await asyncio.to_thread(notes, "grant tom 7")
             await at_leader(address, "", lambda admin, leader: admin.upgrade(leader))
-            return before, await asyncio.to_thread(notes, "revoke tom 7")
+            return before, *[await asyncio.to_thread(notes, f"revoke {name} all") for name in ("TOM", "tom")]
         finally:
             await node.stop()
 
-    before, after = asyncio.run(main())
+    before, mistyped, after = asyncio.run(main())
     assert "`matchengine cluster upgrade` raises the level" in before
+    assert "trader TOM had none of these accounts" in mistyped
     assert "this cluster has no certificates" in after
     assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]
 

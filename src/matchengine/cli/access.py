@@ -75,8 +75,13 @@ def revoke(
 
     """
     ranges = _ranges(accounts)
+    had = [each for found in run(_grants(addresses, tls, trader)).traders for each in found.accounts]
     _change(addresses, tls, lambda client: client.revoke(trader, ranges))
-    _name_keys_without_trader(keys, ranges)
+    shared = ((max(each.first, first), min(each.last, last)) for each in had for first, last in ranges)
+    if revoked := [(first, last) for first, last in shared if first <= last]:
+        _name_keys_without_trader(keys, revoked)
+    else:
+        complain(f"trader {trader} had none of these accounts; `matchengine access list` shows who has them")
     return Exit.OK
 
 
@@ -110,6 +115,8 @@ def key(
         print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret, "trader": trader}))
     else:
         print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}\nfile     {keys.absolute()}")
+        if trader:
+            print(f"trader   {trader}")
     return Exit.OK
 
 
@@ -161,12 +168,7 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
         Only this one.
 
     """
-
-    async def read() -> pb.GrantsResponse:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.grants(trader)
-
-    found = run(read())
+    found = run(_grants(addresses, tls, trader))
     if json:
         print(to_json(found))
         return Exit.OK
@@ -175,6 +177,11 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
         table.add_row(each.trader, " ".join(map(_text, each.accounts)))
     console().print(table)
     return Exit.OK
+
+
+async def _grants(addresses: str, tls: str, trader: str) -> pb.GrantsResponse:
+    async with ExchangeReader(addresses, tls=tls) as reader:
+        return await reader.grants(trader)
 
 
 def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitable[None]]) -> None:
