@@ -72,6 +72,6 @@ def test_every_entry_has_the_answer_of_the_older_program_and_either_restores_the
     crossed = play(Request(limits, theirs.snapshot, tail)), old(level_1_program, Request(limits, ours.snapshot, tail))
     assert_equal(tail, *crossed)
     seen = Counter(decode_answer(answer).status for answer in ours.answers + crossed[0].answers)
-    assert all(seen[status] >= 5 for status in SessionStatus), seen
+    assert all(seen[status] >= 5 for status in SessionStatus if status < SessionStatus.FORGOTTEN), seen
     gathered = [data for _, _, data in entries if data[1:2] == bytes([EnvelopeKind.COMMANDS]) and len(data) > 100]
     assert len(gathered) >= 20

@@ -5,13 +5,15 @@ from __future__ import annotations
 from hashlib import blake2b
 from math import inf
 from secrets import token_bytes
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from matchengine.sessions.keyed import KEY_BYTES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.web.numbers import NS_IN_MS
 from matchengine.web.parameters import Parameters
 from matchengine.web.signatures import ApiKey
+
+#: Of an IdempotencyKey in the protocol.
+_NAME_BYTES: Final = 16
 
 
 class Call(NamedTuple):
@@ -42,7 +44,7 @@ class Call(NamedTuple):
 
     def as_new(self) -> Call:
         """The call as one that repeats no other: a bot may mean two equal orders in one millisecond."""
-        return self._replace(name=token_bytes(KEY_BYTES))
+        return self._replace(name=token_bytes(_NAME_BYTES))
 
     def idempotency_key(self, step: str) -> pb.IdempotencyKey:
         """The key of one of the call's commands.  It is a hash, because no signature may get into the log."""
@@ -54,4 +56,4 @@ class Call(NamedTuple):
         return f"web-{self._hash(f'id of {purpose}').hex()[:22]}"
 
     def _hash(self, text: str) -> bytes:
-        return blake2b(text.encode(), key=self.name, digest_size=KEY_BYTES).digest()
+        return blake2b(text.encode(), key=self.name, digest_size=_NAME_BYTES).digest()
