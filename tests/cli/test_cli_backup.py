@@ -12,7 +12,7 @@ HEADER = BackupHeader(
 
 
 def test_the_command_for_the_restored_node_can_be_pasted(monkeypatch, capsys):
-    monkeypatch.setattr("matchengine.cli.backup.restore_backup", lambda *_: RestoredBackup(HEADER, 0))
+    monkeypatch.setattr("matchengine.cli.backup.restore_backup", lambda *_: RestoredBackup(HEADER, 0, "ab"))
     given = ["--id", "d", "--address", "127.0.0.1:1", "--data-dir", "my data/d"]
     assert main(["restore", "some.backup", *given]) == 0
     said = capsys.readouterr().out.partition("start it with: ")[2]

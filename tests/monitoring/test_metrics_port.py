@@ -68,10 +68,11 @@ def test_calls_are_counted_by_their_status(run, exchange):
             found = samples(await MetricsPage(node).make())
         assert {name[1:]: count for name, count in found.items() if name[0] == "calls_total"} == {
             ("OK", "matchengine.v1.MarketData/Instruments"): 1,
+            ("OK", "matchengine.v1.Cluster/Status"): 1,  # the reader learns the identity of the cluster
             ("NOT_FOUND", "matchengine.v1.MarketData/Depth"): 1,
             ("NOT_FOUND", "matchengine.v1.Feeds/Trades"): 1,
         }
-        assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (2, 1, 0)
+        assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (3, 1, 0)
 
     run(scenario())
 

@@ -250,7 +250,10 @@ class MachineStub:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+
+    A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.
@@ -297,7 +300,10 @@ class MachineServicer:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+
+    A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.
@@ -371,7 +377,10 @@ class Machine:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+
+    A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.
