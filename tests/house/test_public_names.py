@@ -10,21 +10,11 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
+from surface_of_code import PUBLIC
 
 import matchengine
 
 ROOT = Path(__file__).resolve().parents[2]
-#: Beside ``matchengine`` itself; generated messages are public as a whole.
-PUBLIC = {
-    "matchengine",
-    "matchengine.cli.serving",
-    "matchengine.client",
-    "matchengine.cluster.local",
-    "matchengine.data",
-    "matchengine.service",
-    "matchengine.sync",
-    "matchengine.testing.simulator",
-}
 #: Those that programs import as a whole.
 PUBLIC_MODULES = {"data", "sync"}
 #: Programs that pages show, by page and number.

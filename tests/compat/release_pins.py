@@ -1,0 +1,62 @@
+"""Pins the public surface of a release; docs/testing.md has the command.
+
+A file of pins has a line for each thing: its section, its name, and facts about it, with tabs between them.  A later
+program keeps every fact.  Only those that begin with ``!`` are demands on the user, and it may have no new ones.
+"""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from collections import defaultdict
+from pathlib import Path
+
+import surface_of_code as code
+import surface_of_output as output
+from exchange_under_test import Exchange
+
+PINS = Path(__file__).with_name("pins")
+
+
+def running(ask):
+    with tempfile.TemporaryDirectory() as folder, Exchange(Path(folder)) as exchange:
+        yield from ask(exchange)
+
+
+SECTIONS = {
+    "python": lambda: code.python_names(sorted(code.public_places())),
+    "command": code.commands,
+    "grpc": code.grpc_names,
+    "route": code.routes,
+    "output": lambda: running(output.answers),
+    "slow": lambda: running(output.slow_answers),
+}
+
+
+def surface(pairs):
+    """All facts about each thing."""
+    things = defaultdict(dict)
+    for name, facts in pairs:
+        things[name].update(dict.fromkeys(facts))
+    return {name: list(facts) for name, facts in things.items()}
+
+
+def pinned(file, section):
+    """The same, as a release had them."""
+    rows = (line.split("\t") for line in file.read_text().splitlines())
+    return {name: facts for kind, name, *facts in rows if kind == section}
+
+
+def breaks(old, new):
+    """What the surface ``old`` has promised, and ``new`` does not keep."""
+    found = {f"{name} is gone" for name in old.keys() - new.keys()}
+    for name in old.keys() & new.keys():
+        found |= {f"{name} has lost {fact}" for fact in old[name] if fact[0] != "!" and fact not in new[name]}
+        found |= {f"{name} requires {fact[1:]}" for fact in new[name] if fact[0] == "!" and fact not in old[name]}
+    return found
+
+
+if __name__ == "__main__":
+    found = {section: surface(look()) for section, look in SECTIONS.items()}
+    rows = [(section, name, *facts) for section, things in found.items() for name, facts in sorted(things.items())]
+    (PINS / f"{sys.argv[1]}.tsv").write_text("".join("\t".join(row) + "\n" for row in rows))

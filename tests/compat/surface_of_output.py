@@ -1,0 +1,190 @@
+"""What a running program prints: exit codes, keys of JSON and of settings, and metrics, as things and their facts.
+
+A release is not asked what it has no command for.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import tomllib
+
+import msgspec
+from exchange_under_test import get, lines_of
+from surface_of_code import commands, find
+
+#: Each gets ``--json``, and the address of the node.
+CALLS = """
+instrument add ACME --tick 0.01 --lot 1
+instrument add OLD --tick 0.01 --lot 1
+instrument add ACME --tick 0.02 --lot 1
+instrument change OLD --tick 0.05
+instrument delist OLD
+instrument set ACME --positions --maker-fee 1 --taker-fee 2 --low-price 1
+account set 1 ACME --max-position 1000
+access grant alice 1-2
+submit ACME sell 50 10.00 --id 1
+submit ACME buy 10 9.00 --id 2
+submit ACME buy 5 10.00 --id 3 --account 2
+submit ACME buy 5 9.001 --id 4
+submit ACME buy 5 8.00 --id 5
+submit ACME buy 5 --stop 11.00 --id six
+reduce 2 1
+replace 2 8 9.01
+order 2
+order six
+order 99
+cancel 5
+cancel 99
+cancel-all ACME buy --account 2
+book ACME
+book NONE
+quote ACME buy 1
+orders --once
+executions --all
+parties 1
+instrument list
+instrument status ACME
+account show 1
+access list
+session close --name nobody
+member list
+cluster status
+cluster upgrade --dry-run
+"""
+#: Each gets ``--json``.
+OTHERS = """
+access key 2
+cert ca
+cert client alice --role trader
+cert show certs/alice
+"""
+PUBLIC_REQUESTS = "time exchangeInfo depth trades historicalTrades aggTrades avgPrice ticker/24hr ticker/price"
+BUY = "symbol=ACME&side=BUY&type=LIMIT&timeInForce=GTC&quantity=2"
+STOP = "belowType=STOP_LOSS&belowStopPrice=8"
+SIGNED_REQUESTS = f"""
+POST order {BUY}&price=10.00
+POST order {BUY}&price=9.50&newClientOrderId=a
+POST order {BUY}&price=9.501
+GET order symbol=ACME&origClientOrderId=a
+PUT order/amend/keepPriority symbol=ACME&origClientOrderId=a&newQty=1
+POST order/cancelReplace {BUY}&price=9.40&cancelReplaceMode=STOP_ON_FAILURE&cancelOrigClientOrderId=a&newClientOrderId=c
+GET openOrders symbol=ACME
+DELETE order symbol=ACME&origClientOrderId=c
+POST orderList/oco symbol=ACME&side=SELL&quantity=1&aboveType=LIMIT_MAKER&abovePrice=12&{STOP}
+DELETE openOrders symbol=ACME
+POST countdownCancelAll countdownTime=0
+GET allOrders symbol=ACME
+GET myTrades symbol=ACME
+GET account
+"""
+RECORDED_DAY = {
+    "commands.csv": "seq,time,command,order_id,side,price,qty,origin\n1,34200.0,NEW,7,B,1000000,10,fill-in\n",
+    "book.csv": "seq,ask_price_1,ask_qty_1,bid_price_1,bid_qty_1\n",
+    "trades.csv": "seq,taker_id,maker_id,price,qty\n",
+}
+
+
+def keys(value, path=""):
+    """The paths of all values in JSON, each with its type."""
+    if isinstance(value, dict):
+        return [found for key, each in value.items() for found in keys(each, f"{path}.{key}")]
+    if isinstance(value, list):
+        return [path] * bool(path) + [found for each in value for found in keys(each, path)]
+    kind = {str: "text", bool: "bool", int: "number", float: "number"}.get(type(value))
+    return [f"{path}:{kind}" if kind else path]
+
+
+def flags_of(line):
+    """The flags of the command that a line calls; None if there is no such command."""
+    words = f"matchengine {line} "
+    found = [fact for command, facts in COMMANDS if words.startswith(f"{command} ") for fact in facts]
+    needed = [word for word in line.split() if word.startswith("--")]
+    return found if found and set(needed) <= set(found) else None
+
+
+COMMANDS = list(commands())
+
+
+def printed(exchange, lines):
+    for line in lines:
+        if flags := flags_of(line):
+            more = " --json" * ("--json" in flags) + " --addresses @" * ("--addresses" in flags)
+            done = exchange.run(line + more)
+            yield line, [f"exit {done.code}", *(keys(lines_of(done)) if "--json" in flags and done.out else ())]
+
+
+def start(exchange):
+    observed = f"--metrics {exchange.metrics} --order-entry {exchange.order_entry} --log json" * bool(
+        flags_of("node --log")
+    )
+    exchange.start_node(f"--id a --data-dir a --bootstrap {observed}")
+
+
+def answers(exchange):
+    """Of the commands that end at once, of the metrics port and of the web gateway."""
+    start(exchange)
+    yield from printed(exchange, (CALLS + OTHERS).split("\n"))
+    if flags_of("node --config"):
+        settings = tomllib.loads(exchange.run("node --id a --data-dir a --print-config").out)
+        yield "settings", list(settings)
+        yield "log", list(json.loads((exchange.folder / "log").read_text().splitlines()[0]))
+    if flags_of("web"):
+        (key,) = lines_of(exchange.run("access key 2 --json"))
+        exchange.start_web()
+        public = [f"GET {path} symbol=ACME" for path in (*PUBLIC_REQUESTS.split(), "ticker/bookTicker")]
+        for line in (*public, *SIGNED_REQUESTS.strip().splitlines()):
+            status, body = exchange.request(line, None if line in public else key)
+            yield line, [f"status {status}", *keys(body)]
+        yield from printed(exchange, ["session list"])  # with that of the gateway
+    if flags_of("node --metrics"):
+        # Some have labels for each follower.
+        follower = exchange.start(f"node --id b --data-dir b --address {exchange.follower}")
+        exchange.until(lambda: exchange.call(f"member add b {exchange.follower}").code == 0, follower)
+        yield from metrics(get(exchange.metrics, "/metrics")[1])
+
+
+def metrics(text):
+    for name, kind in re.findall(r"^# TYPE (matchengine_\w+) (\w+)", text, re.MULTILINE):
+        samples = re.findall(rf"^{name}(?:_bucket|_total)?{{(.*)}}", text, re.MULTILINE)
+        yield name, [kind, *(label for sample in samples for label in re.findall(r'(\w+)="', sample))]
+
+
+def slow_answers(exchange):
+    """Of the commands that follow feeds, or work for a while."""
+    start(exchange)
+    (exchange.folder / "day").mkdir()
+    for name, text in RECORDED_DAY.items():
+        (exchange.folder / "day" / name).write_text(text)
+    lines = [
+        "instrument add ACME --tick 0.01 --lot 1",
+        "submit ACME sell 50 10.00 --id 1",
+        "submit ACME buy 10 9.00 --id 2",
+        "submit ACME buy 5 10.00 --id 3 --account 2",
+        "archive ACME --dir archive --once",
+        "replay day --format lobster --nodes 0",
+    ]
+    yield from printed(exchange, lines)
+    for line in filter(flags_of, ("watch ACME", "watch ACME --by-order", "trades ACME --after 0")):
+        process = exchange.start(f"{line} --json --addresses {exchange.address}", stdout=subprocess.PIPE)
+        yield line, keys(json.loads(process.stdout.readline()))
+    if flags_of("trace"):
+        tracer = exchange.start(f"trace --count 1 --json --addresses {exchange.address}", stdout=subprocess.PIPE)
+        exchange.until(lambda: exchange.call("cancel 99") and tracer.poll() is not None, exchange.node)
+        yield "trace", keys(json.loads(tracer.stdout.readline()))
+    yield from printed(exchange, ["market SIM --seconds 1"])
+    exchange.node.terminate()
+    exchange.node.wait()
+    yield from printed(exchange, ["log show a --last 3"])
+    for line in ("simulate --seed 1 --steps 500", "simulate --steps 500 --seconds 0.1 --workers 1"):
+        # Only the outer keys: what is counted depends on the seed.
+        yield line, list(json.loads(exchange.start(f"{line} --json", stdout=subprocess.PIPE).stdout.read()))
+    # A run takes namespaces, and a minute.
+    report = find("matchengine.chaos.report:ChaosReport") or find("matchengine.chaos.report:Report")
+    yield "chaos", fields(msgspec.inspect.type_info(report))
+
+
+def fields(kind, path=""):
+    inner = [fields(field.type, f"{path}.{field.encode_name}") for field in getattr(kind, "fields", ())]
+    return [found for each in inner for found in each] or [path]

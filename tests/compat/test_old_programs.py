@@ -1,0 +1,58 @@
+"""The examples of the releases run with today's library, as they are in the history."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+from exchange_under_test import ENVIRONMENT, PATIENCE_S, Exchange
+from release_pins import PINS
+
+from git_history import program_at
+from matchengine.cluster.processes import free_addresses
+
+pytestmark = pytest.mark.integration
+FIRST = "2d6f9aa"
+
+
+@pytest.fixture(
+    scope="module",
+    params=[
+        pytest.param(file.stem, marks=() if file.stem == FIRST else pytest.mark.long)
+        for file in sorted(PINS.glob("*.tsv"))
+    ],
+)
+def examples(request, tmp_path_factory):
+    return program_at(request.param, tmp_path_factory, "examples")
+
+
+def run(program, *words):
+    command, place = [sys.executable, program, *words], {"cwd": program.parent, "env": ENVIRONMENT}
+    done = subprocess.run(command, **place, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    assert done.returncode == 0, done.stderr
+    return done
+
+
+def test_the_counter(examples):
+    # Other tests run at the same time, so it gets ports that are free.
+    source, free = (examples / "counter.py").read_text(), {}
+    source = re.sub(r"127\.0\.0\.1:\d+", lambda port: free.setdefault(port[0], free_addresses(1)[0]), source)
+    (examples / "counter_on_free_ports.py").write_text(source)
+    assert re.findall(r"\d+", run(examples / "counter_on_free_ports.py").stdout)[-3:] == ["1", "3", "6"]
+
+
+@pytest.mark.long
+def test_the_simulated_counter(examples):
+    assert run(examples / "simulated_counter.py").stdout.count("every rule held") == 5
+
+
+def test_the_word_tracker_and_its_hammer(examples, tmp_path):
+    with Exchange(tmp_path) as exchange:
+        options = f"--raft_bootstrap --raft_id=a --address={exchange.address}"
+        tracker = exchange.start(options, program=[sys.executable, examples / "words.py"])
+        hammer = run(examples / "hammer.py", "--addresses", exchange.address, "--count", "30")
+        assert "30 words" in hammer.stdout
+        assert "negenentwintig" in hammer.stdout
+    assert tracker.returncode == 0
+    told = re.findall(r"(\w+\.py):\d+: DeprecationWarning", (tmp_path / "log").read_text() + hammer.stderr)
+    assert set(told) <= {"words.py", "hammer.py"}

@@ -1,0 +1,99 @@
+"""Everything that a release has offered is still there, and can be used as before."""
+
+import re
+from functools import cache
+
+import pytest
+import surface_of_code as code
+import surface_of_output as output
+from release_pins import PINS, SECTIONS, breaks, pinned, surface
+
+import matchengine
+from matchengine import compat
+from matchengine.cli.main import app
+
+RELEASES = sorted(PINS.glob("*.tsv"))
+ACCEPTED = {
+    # It is taken among the terms; test_old_spellings.py sends such an order.
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc",
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc=False",
+    # The next release has promised other defaults.  The old values can be given.
+    "2d6f9aa: matchengine:Client has lost window=32",
+    "2d6f9aa: matchengine.client:Client has lost window=32",
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient has lost window=32",
+    "2d6f9aa: matchengine replay has lost --window=32",
+    "2d6f9aa: matchengine.testing.simulator:Plan has lost nodes=3",
+    "2d6f9aa: matchengine simulate has lost --nodes=3",
+}
+MARKS = {"output": pytest.mark.integration, "slow": [pytest.mark.integration, pytest.mark.long]}
+
+
+def offered(section, old):
+    """The surface of this program.  A name counts wherever it can be imported, even if it is no longer exported."""
+    if section == "python":
+        return surface(code.python_names({re.match(r"[^:]*:\w*", name)[0] for name in old}))
+    return surface(SECTIONS[section]())
+
+
+@pytest.mark.parametrize("section", [pytest.param(name, marks=MARKS.get(name, ())) for name in SECTIONS])
+def test_nothing_of_a_release_is_gone(section):
+    promised = {release.stem: pinned(release, section) for release in RELEASES}
+    assert any(promised.values())
+    new = offered(section, {name for old in promised.values() for name in old})
+    found = {f"{release}: {each}" for release, old in promised.items() for each in breaks(old, new)}
+    assert not found - ACCEPTED, "\n".join(sorted(found - ACCEPTED))
+
+
+@cache
+def python_pins(prefix):
+    return {name: facts for name, facts in pinned(PINS / "2d6f9aa.tsv", "python").items() if name.startswith(prefix)}
+
+
+async def transfer_to_another_name(self, voter=None): ...
+async def transfer_by_keyword(self, *, target=None): ...
+async def transfer_with_a_demand(self, target=None, *, timeout_s): ...
+async def transfer_with_another_default(self, target=""): ...
+async def transfer_with_an_option(self, target=None, timeout_s=1): ...
+def transfer_at_once(self, target=None): ...
+
+
+@pytest.mark.parametrize(
+    ("method", "faults"),
+    [
+        (transfer_to_another_name, {"has lost 1:target", "has lost target=None"}),
+        (transfer_by_keyword, {"has lost 1:target"}),
+        (transfer_with_a_demand, {"requires timeout_s"}),
+        (transfer_with_another_default, {"has lost target=None"}),
+        (transfer_at_once, {"has lost async"}),
+        (None, {"is gone"}),
+        (transfer_with_an_option, set()),
+    ],
+)
+def test_a_changed_method_is_noticed(monkeypatch, method, faults):
+    name = "matchengine:Node.transfer_leadership"
+    monkeypatch.setattr(matchengine.Node, "transfer_leadership", method)
+    old = python_pins(name)
+    assert breaks(old, offered("python", old)) == {f"{name} {fault}" for fault in faults}
+
+
+def test_a_lost_name_is_noticed(monkeypatch):
+    name = "matchengine.client:NoLeaderError"
+    monkeypatch.delitem(compat.MOVED, name)
+    assert breaks(python_pins(name), offered("python", [name])) == {f"{name} is gone"}
+
+
+def test_a_lost_flag_is_noticed(monkeypatch):
+    name, submit = "matchengine submit", app["submit"]
+    monkeypatch.setattr(submit, "default_command", submit.default_command.__wrapped__)
+    old = {name: pinned(PINS / "2d6f9aa.tsv", "command")[name]}
+    assert f"{name} has lost --ioc" in breaks(old, surface(code.commands(submit, name)))
+
+
+def test_a_lost_key_or_label_is_noticed():
+    old = {"book": output.keys({"bids": [{"price": "1", "orders": 1}], "index": 7})}
+    new = {"book": output.keys({"bids": [{"price": 1, "more": 1}], "index": 8})}
+    assert breaks(old, new) == {"book has lost .bids.price:text", "book has lost .bids.orders:number"}
+    name = "matchengine_role"
+    old = {name: pinned(PINS / "7f92ef4c.tsv", "output")[name]}
+    new = surface(output.metrics(f'# TYPE {name} gauge\n{name}{{state="leader"}} 1.0\n'))
+    assert breaks(old, new) == {f"{name} has lost role"}
