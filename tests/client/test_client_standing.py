@@ -280,6 +280,11 @@ def test_a_voter_that_does_not_answer_is_told_and_is_an_exit_code_of_its_own(mon
         ({"last_contact_ms": 5000.0}, "b: hears no leader; check the network"),
         ({"last_contact_ms": None}, "b: hears no leader; check the network"),
         ({"role": MemberRole.PRE_CANDIDATE}, "b: asks for votes and gets no majority; check the network"),
+        ({"clock_offset_ms": -90_000.0}, "b: its clock is 90.0 s behind the cluster's time, so it does not lead"),
+        ({"clock_offset_ms": 900.0}, ""),
+        ({"certificate_ends_at": 1, "authority_ends_at": 2**33}, "b: the certificate of node b expired on 1970-01-01"),
+        ({"certificate_ends_at": 2**33, "authority_ends_at": 1}, "b: the certificate of the authority expired on"),
+        ({"certificate_ends_at": 2**33, "authority_ends_at": 2**33}, ""),
         ({"role": MemberRole.NO_ANSWER, "lag": 20_000}, ""),
         ({"suffrage": MemberSuffrage.NONE, "lag": 20_000}, ""),
         ({}, ""),
@@ -292,6 +297,12 @@ def test_a_node_in_trouble_is_named_with_what_to_check(changes, words):
     lines = troubles_of(found)
     assert len(lines) == bool(words)
     assert not lines or lines[0].startswith(words)
+
+
+def test_a_voter_with_a_wrong_clock_degrades_the_cluster(capsys):
+    statuses = {"a:1": [ours(9, b"x", "leader", clock_offset_ms=0)], "b:1": [ours(9, b"x", clock_offset_ms=5000)]}
+    assert cluster._verdict(see(ScriptedAdmin(statuses), "a:1")) == 4
+    assert capsys.readouterr().err == "matchengine: voters with a wrong clock: id-b:1\n"
 
 
 def test_watch_shows_the_status_again_without_hashes(monkeypatch, capsys):

@@ -13,7 +13,7 @@ from matchengine import compat
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
-from matchengine.cli.member_troubles import is_new, troubles_of
+from matchengine.cli.member_troubles import has_wrong_clock, is_new, troubles_of
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console
 from matchengine.client.admin import Admin
@@ -55,7 +55,7 @@ def status(
     `lag` is the number of entries that the leader has committed and the node has not applied, `heard` the time since
     its last contact with a leader.  State hashes are compared at an index that all nodes have applied; `-` means
     unknown. Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
-    answers.  4: a voter does not answer.
+    answers.  4: a voter does not answer, or its clock is wrong.
 
     Parameters
     ----------
@@ -184,6 +184,10 @@ async def _look(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
             reasons = [reason for address in addresses if (reason := await channels.explain_silence(address))]
             if reasons:
                 raise NoLeaderError("; ".join(reasons))
+        elif tls:
+            silent = (node.address for node in found.nodes if node.role is MemberRole.NO_ANSWER)
+            for reason in filter(None, await asyncio.gather(*map(channels.explain_silence, silent))):
+                complain(reason)
         return found
     finally:
         await channels.close()
@@ -210,8 +214,10 @@ def _verdict(found: ClusterStatus) -> int:
     silent = [node.id or node.address for node in found.voters if not node.answers]
     if silent:
         complain(f"voters that do not answer: {', '.join(silent)}")
-        return Exit.DEGRADED
-    return Exit.OK
+    wrong = [node.id for node in found.voters if has_wrong_clock(node)]
+    if wrong:
+        complain(f"voters with a wrong clock: {', '.join(wrong)}")
+    return Exit.DEGRADED if silent or wrong else Exit.OK
 
 
 def _quorum_line(found: ClusterStatus) -> str:

@@ -29,7 +29,7 @@ class Exit(IntEnum):
     USAGE = 2
     #: Nodes could not be started or reached.
     ENVIRONMENT = 3
-    #: The cluster works, but one of its voters does not answer.
+    #: The cluster works, but one of its voters does not answer, or has a wrong clock.
     DEGRADED = 4
 
 

@@ -6,6 +6,9 @@ from typing import Final
 
 from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage
 from matchengine.client.server_role import MemberRole
+from matchengine.replica.clock_comparison import is_wrong, offset_text
+from matchengine.security.expiry import Expiry
+from matchengine.security.identity import AccessRole, Identity
 
 #: Where ``ops/alerts.yml`` has limits as well, they are the same.
 SLOW_SYNC_US: Final = 100_000
@@ -44,4 +47,15 @@ def _troubles(node: MemberStatus) -> list[str]:
         node.last_contact_ms is None or node.last_contact_ms > LONG_SILENCE_MS
     ):
         texts.append("hears no leader; check the network between the two")
+    if has_wrong_clock(node):
+        offset = offset_text((node.clock_offset_ms or 0) * 1e6)
+        texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
+    if node.certificate_ends_at:
+        own = Expiry(Identity(AccessRole.NODE, node.id), node.certificate_ends_at)
+        texts += (str(expiry) for expiry in (Expiry(None, node.authority_ends_at), own) if expiry.is_near)
     return texts
+
+
+def has_wrong_clock(node: MemberStatus) -> bool:
+    """Whether the node says that its clock is too far from the cluster's time."""
+    return is_wrong((node.clock_offset_ms or 0) * 1e6)

@@ -46,6 +46,8 @@ class MemberStatus(msgspec.Struct, frozen=True):
     applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest of its program;
     they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or empty.
     ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
+    ``clock_offset_ms`` is how far its clock is ahead of the cluster's time, None if it does not say.  Its certificate
+    and the authority end at ``certificate_ends_at`` and ``authority_ends_at``, in seconds since the epoch, or 0.
     """
 
     address: str
@@ -66,6 +68,9 @@ class MemberStatus(msgspec.Struct, frozen=True):
     lag: int | None = None
     order_entry: str = ""
     cluster_id: str | None = None
+    clock_offset_ms: float | None = None
+    certificate_ends_at: int = 0
+    authority_ends_at: int = 0
 
     @property
     def answers(self) -> bool:
@@ -279,6 +284,9 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         _levels(status, "newest_levels"),
         order_entry=status.order_entry,
         cluster_id=cluster_of(status),
+        clock_offset_ms=status.clock_offset_ms if status.HasField("clock_offset_ms") else None,
+        certificate_ends_at=status.certificate_ends_at,
+        authority_ends_at=status.authority_ends_at,
     )
 
 

@@ -534,4 +534,6 @@ class SessionClient(Generic[C, A]):
                 future.cancel()
 
     def _no_answer(self) -> UnknownOutcomeError:
-        return UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; the command may still take effect")
+        text = f"no answer within {self.timeout_s:g} s; the command may still take effect"
+        expired = self.channels.expired()
+        return UnknownOutcomeError(f"{text}; {expired}" if expired else text)

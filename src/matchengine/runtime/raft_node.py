@@ -48,6 +48,7 @@ from matchengine.runtime.port_watch import PortWatch
 from matchengine.runtime.session_limit import SessionLimit
 from matchengine.runtime.standstills import Standstills, Turn
 from matchengine.security.call_limits import CallLimits
+from matchengine.security.expiring_calls import ExpiringCalls
 from matchengine.security.fair_turns import FairTurns
 from matchengine.security.folder import TlsFolder
 from matchengine.security.guard import Guard, caller, forwarded_caller
@@ -184,13 +185,16 @@ class RaftNode:
         identify = None if self.tls is None else forwarded_caller if is_forwarded else caller
         config = self.config
         # That process has one connection for all of its clients.
-        self._server = make_server(0 if is_forwarded else config.client_open_calls)
+        self._server = make_server() if is_forwarded else make_server(config.client_open_calls, has_tls=bool(self.tls))
         limits = CallLimits(
             config.client_calls, config.client_open_calls, config.client_memory * 2**20, self.request_memory
         )
         observe = None if self.measurements is None else self.measurements.calls.observe
         self._server.add_generic_rpc_handlers((OtherClusters(config.id, lambda: self.cluster_id),))
-        services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe))
+        expiring = None if self.tls is None else ExpiringCalls(self.tls, is_forwarded=is_forwarded)
+        if expiring is not None:
+            self.run_until_stopped(expiring.watch())
+        services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe, expiring))
         self._engine.add_to(services)
         for add in self._services:
             add(self, services)

@@ -15,6 +15,8 @@ from matchengine.security.identity import ANY_NODE, Identity, parse_identity
 _TIMEOUT_S: Final = 5.0
 #: The same for a client that has waited long enough.
 _SHORT_S: Final = 1.0
+#: OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED.
+_HAS_EXPIRED: Final = 10
 #: The beginning of an HTTP/2 connection, with empty settings.
 _HELLO: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, 4, 0, 0, 0, 0, 0))
 
@@ -66,9 +68,10 @@ def _shake_hands(plain: socket.socket, address: str, folder: Path) -> tuple[Iden
     except TimeoutError:
         raise
     except ssl.SSLCertVerificationError as error:
+        trusted = f"{folder / AUTHORITIES} has the authorities that are trusted here"
+        hint = "`matchengine cert node` makes a new one" if error.verify_code == _HAS_EXPIRED else trusted
         raise MatchEngineError(
-            f"the certificate of the node at {address} is not accepted: {error.verify_message}; "
-            f"{folder / AUTHORITIES} has the authorities that are trusted here"
+            f"the certificate of the node at {address} is not accepted: {error.verify_message}; {hint}"
         ) from None
     except OSError as error:
         raise MatchEngineError(

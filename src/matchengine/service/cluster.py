@@ -12,6 +12,7 @@ from matchengine.levels import MAX_LEVEL, Levels
 from matchengine.raft.types import Role
 from matchengine.runtime.memory_watch import resident_bytes
 from matchengine.runtime.tracing import trace_entry
+from matchengine.security.folder import current
 from matchengine.service.backups import Backups
 from matchengine.service.errors import streaming, unary
 from matchengine.state_machine import Hashable, begin_state_hash
@@ -66,6 +67,7 @@ class ClusterService(ClusterServicer):
         applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
         status = await self._node.status()
         levels, offset_ns = self._node.feature_levels, self._node.clock.offset_ns
+        own = current(self._node.tls)
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         return cluster_pb2.StatusResponse(
             id=status.id,
@@ -90,6 +92,8 @@ class ClusterService(ClusterServicer):
             order_entry=self._node.config.order_entry_address,
             cluster_id=self._node.cluster_id,
             clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
+            certificate_ends_at=0 if own is None else int(own.ends_at),
+            authority_ends_at=0 if own is None else int(own.authority_ends_at),
         )
 
     @unary

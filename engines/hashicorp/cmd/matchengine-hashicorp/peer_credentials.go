@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/credentials"
@@ -30,6 +32,9 @@ func (p peerCredentials) ClientHandshake(
 	ctx context.Context, address string, conn net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
 	ownEnd := p.files.End()
+	if time.Now().After(ownEnd) {
+		return nil, nil, fmt.Errorf("the certificate of this node expired on %v", ownEnd)
+	}
 	secured, info, err := credentials.NewTLS(p.files.Client(p.memberAt(address))).ClientHandshake(ctx, address, conn)
 	if err != nil {
 		return nil, nil, err
