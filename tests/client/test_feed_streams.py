@@ -42,6 +42,7 @@ def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
         return True
 
     monkeypatch.setattr(feeds, "confirm_cluster", confirm)
+    monkeypatch.setattr(feeds, "notice_upgrade", confirm)
 
 
 def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:

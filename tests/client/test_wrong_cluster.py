@@ -10,7 +10,7 @@ import pytest
 
 from matchengine import BUY, ClusterIdentity, ExchangeClient, ExchangeReader, NoLeaderError, WrongClusterError
 from matchengine.cli.loop import run
-from matchengine.client import waiting
+from matchengine.client import cluster_check, waiting
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
 from matchengine.exchange_machine import RecordedExchange
@@ -114,6 +114,28 @@ def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(play):
             assert cluster.id == first.cluster_id
         with pytest.raises(WrongClusterError):
             await ExchangeClient(second.config.address, cluster=cluster).__aenter__()
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("what", ["read", "feed"])
+def test_a_reader_learns_the_identity_that_an_upgrade_gives(play, monkeypatch, what):
+    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
+
+    async def scenario(found):
+        node, cluster = await found(feature_level=Levels(3, 6)), ClusterIdentity()
+        at = node.config.address
+        async with (
+            ExchangeClient(at) as client,
+            ExchangeReader(at, cluster=cluster) as reader,
+            contextlib.aclosing(reader.reports(after=0)) as reports,
+        ):
+            for number in (1, 2):
+                await client.new_order("ACME", BUY, "1", "10", cl_ord_id=number)
+                await (reader.depth("ACME") if what == "read" else anext(reports))
+                assert (cluster.id, cluster.has_answered) == (node.cluster_id, True)
+                await node.feature_levels.upgrade(None)
+        assert cluster.id
 
     play(scenario)
 

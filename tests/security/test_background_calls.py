@@ -64,7 +64,7 @@ def test_a_busy_client_cannot_leave_its_line_by_calls_in_the_background(tmp_path
             turns.wait_in_line = lambda client: lined_up.append(client) or wait_in_line(client)
             async with ExchangeReader(node.config.address, background=True) as reader:
                 await reader.depth("ACME")
-            assert len(lined_up) == 1
+            assert len(lined_up) == 2, "the read, and the question for the identity of the cluster"
 
     asyncio.run(asyncio.wait_for(scenario(), 60))
 
@@ -83,7 +83,7 @@ def test_nothing_that_a_web_gateway_asks_each_second_goes_first(tmp_path, monkey
             gateway = WebGateway(Settings([address], None))
             await gateway.markets()
             feed = gateway.trades.get("ACME")
-            for _ in ("the list of markets", "the stream of trades"):
+            for _ in ("the list of markets", "its cluster", "the stream of trades", "its cluster"):
                 await gone_first.get()
             told = {name: asyncio.Queue() for name in ("ticker", "kline_1m", "nodes")}
             for stream in ("ticker", "kline_1m"):

@@ -35,6 +35,8 @@ class ClusterIdentity:
         self.id = id
         #: Whether the cluster has served a call.
         self.has_answered = False
+        #: When a cluster without an identity is asked again whether it has one, by the monotonic clock.
+        self.ask_again_s = 0.0
 
 
 class Channels:

@@ -8,6 +8,7 @@ node counts as one that is down, as long as any address answers for the client's
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -22,6 +23,8 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 #: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
 _OTHERS_S: Final = 0.25
+#: How often a client that reads asks a cluster without an identity whether it was upgraded.
+ASK_AGAIN_S: Final = 10.0
 
 
 async def status_at(address: str, channels: Channels) -> StatusResponse | None:
@@ -42,6 +45,7 @@ def cluster_of(status: StatusResponse) -> str | None:
 async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
     """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
     cluster = channels.cluster
+    cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
     found = {} if cluster.id else await _clusters_at(addresses, channels)
     # Another client with the same ClusterIdentity may have learned it meanwhile.
     own = cluster.id or next(filter(None, found.values()), "")
@@ -50,6 +54,12 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
             raise WrongClusterError(address, own, other or "")
     cluster.id = own
     cluster.has_answered |= bool(own or found)
+
+
+async def notice_upgrade(address: str, channels: Channels) -> None:
+    """After an answer from ``address``: learn an identity that the cluster has got since the client met it."""
+    if not channels.cluster.id and time.monotonic() >= channels.cluster.ask_again_s:
+        await learn_cluster([address], channels)
 
 
 async def is_usable(address: str, status: StatusResponse, addresses: Sequence[str], channels: Channels) -> bool:

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 import grpc
 
 from matchengine.client.channel_pool import Channels
-from matchengine.client.cluster_check import confirm_cluster
+from matchengine.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.client.grpc_calls import is_silence
 from matchengine.client.leader_finder import no_answer, pause, require_temporary
@@ -92,6 +92,7 @@ class FeedNodes:
                         silent_since = loop.time()
                         if leader() not in ("", followed):
                             break
+                        await notice_upgrade(address, self._channels)
                         response = await _next(call, leader, followed)
                 except (TimeoutError, grpc.aio.AioRpcError) as error:
                     if isinstance(error, grpc.aio.AioRpcError):

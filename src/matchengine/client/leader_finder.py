@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 import grpc
 
 from matchengine.client.channel_pool import Channels
-from matchengine.client.cluster_check import learn_cluster, require_cluster, status_at
+from matchengine.client.cluster_check import learn_cluster, notice_upgrade, require_cluster, status_at
 from matchengine.client.grpc_calls import Calls, is_silence, may_retry, refusal
 from matchengine.client.leader_search import LeaderSearch, pause_s
 from matchengine.client.waiting import waiting
@@ -137,9 +137,9 @@ async def read_any(
                     why = told or await no_answer(addresses, channels)
                     raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
             else:
-                # Once only: a cluster without an identity would otherwise be asked at every read.
                 if not channels.cluster.has_answered:
                     await learn_cluster(addresses, channels)
+                await notice_upgrade(address, channels)
                 return result
             if attempt % len(addresses) == 0:
                 await pause()
