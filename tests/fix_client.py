@@ -6,6 +6,7 @@ import socket
 import time
 from contextlib import suppress
 
+from fix_rules import Checker
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.times import format_time
 
@@ -15,7 +16,7 @@ PATIENCE_S = 30
 class FixClient:
     """Talks with the gateway at ``address``.  ``messages`` has all that is not of the session layer.
 
-    ``tls`` is an SSLContext with its certificate.
+    Each message is checked against the rules of FIX.  ``tls`` is an SSLContext with its certificate.
     """
 
     def __init__(self, address, comp_id, target="MATCHENGINE", tls=None):
@@ -25,6 +26,7 @@ class FixClient:
         self.next_out = self.next_in = 1
         self.sent = {}
         self.messages = []
+        self._checker = Checker()
         self._socket = None
 
     def log_on(self, *fields):
@@ -53,6 +55,7 @@ class FixClient:
         number, self.next_out = self.next_out, self.next_out + 1
         now = format_time(time.time_ns())
         self.sent[number] = (kind, now, fields)
+        self._checker.sent(number, kind, fields)
         self._write(kind, [*self.header, (34, number), (52, now), *fields])
 
     def _write(self, kind, fields):
@@ -76,6 +79,7 @@ class FixClient:
                 self._asked = self.next_in
                 self.send("2", (7, self.next_in), (16, 0))
             if number == self.next_in:
+                self._checker.check(message)
                 self.next_in = int(message.get(36)) if message.type == "4" else number + 1
                 if message.type == "1":
                     self.send("0", (112, message.get(112)))

@@ -6,7 +6,7 @@ import re
 
 from matchengine.fix.acceptor import FixConnection
 from matchengine.fix.codec import Decoder
-from matchengine.fix.dictionary import DECIMAL, TIME, WHOLE, Dictionary, Group, Layout, one_of
+from matchengine.fix.dictionary import WHOLE, Dictionary, Group, Layout, one_of
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import FIELDS, ORDERS, SESSION
 from matchengine.fix.times import format_time
@@ -19,10 +19,10 @@ VOLATILE = {9, 10, 52, 60, 122}
 #: The scripts' orders have neither a symbol nor a quantity where these are not tested.
 ORDER = ORDERS["D"]._replace(required=(11, 54, 60, 40))
 ECHOED = {
-    "D": ORDER._replace(optional=ORDER.optional | {55, 167}, groups={386: Group(336, frozenset({625}))}),
+    "D": ORDER._replace(optional=ORDER.optional | {55}),
     "d": Layout((320, 322, 323), frozenset({22, 55, 58, 167, 336}), {454: Group(455, frozenset({456}))}),
 }
-SPECIAL = {167: one_of("CS"), 386: WHOLE, 454: WHOLE, 38: DECIMAL, 126: TIME}
+SPECIAL = {167: one_of("CS"), 454: WHOLE}
 DICTIONARY = Dictionary({**SESSION, **ECHOED}, {**FIELDS, **SPECIAL})
 
 

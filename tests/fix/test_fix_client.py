@@ -38,6 +38,12 @@ class Exchange:
     async def last_report(self):
         return self.reports
 
+    async def open_orders(self):
+        return []
+
+    async def order_pages(self, **_):
+        yield pb.OpenOrdersResponse()
+
     async def executions(self, **_):
         return pb.ExecutionsResponse()
 
@@ -130,4 +136,4 @@ def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(monkeypa
 
     reader = asyncio.run(run())
     assert not reader.is_aborted
-    assert reader.read == [f"{number}-0" for number in range(1, 1_001)]
+    assert reader.read == [f"0-{number}-0" for number in range(1, 1_001)]

@@ -5,16 +5,22 @@ from __future__ import annotations
 import pytest
 
 from matchengine.fix.codec import Message
-from matchengine.fix.orders import command_of
+from matchengine.fix.orders import command_of, plain_request
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import parse_time
 from matchengine.v1 import exchange_pb2 as pb
 
-BASE = {11: "x", 55: "ACME", 54: "1", 38: "10"}
+BASE = {11: "x", 55: "ACME", 54: "1", 38: "10", 44: "9"}
+
+
+def command(kind, fields):
+    given = {tag: value for tag, value in fields.items() if value}
+    return command_of(plain_request(Message("FIX.4.4", kind, given)), SessionSettings(1))
 
 
 def order(**fields):
     given = {int(tag.removeprefix("t")): value for tag, value in fields.items()}
-    return command_of(Message("FIX.4.4", "D", {**BASE, **given}), 1).new_order
+    return command("D", {**BASE, **given}).new_order
 
 
 def test_an_order_without_a_time_in_force_ends_with_the_day():
@@ -35,7 +41,7 @@ def test_an_order_without_a_time_in_force_ends_with_the_day():
         ({"t40": "4", "t44": "9", "t99": "8"}, {"ord_type": pb.ORD_TYPE_STOP_LIMIT, "stop_price": "8"}),
         ({"t40": "2", "t18": "6"}, {"post_only": True}),
         ({"t40": "2", "t110": "3", "t111": "4"}, {"min_quantity": "3", "display_quantity": "4"}),
-        ({"t40": "P", "t18": "a", "t211": "-0.5"}, {"ord_type": pb.ORD_TYPE_STOP, "trail": "0.5"}),
+        ({"t40": "P", "t18": "a", "t211": "-.5", "t44": "0"}, {"ord_type": pb.ORD_TYPE_STOP, "trail": "0.5"}),
         ({"t40": "P", "t18": "a", "t211": "150", "t836": "1"}, {"trail": "1.5%"}),
         ({"t40": "P", "t18": "a", "t211": "1", "t44": "9"}, {"ord_type": pb.ORD_TYPE_STOP_LIMIT, "price": "9"}),
         ({"t40": "P", "t18": "M", "t835": "1"}, {"ord_type": pb.ORD_TYPE_LIMIT, "peg": pb.PEG_MIDPOINT}),
@@ -78,6 +84,6 @@ def test_what_would_mean_something_else_is_refused(fields):
 
 def test_a_replacement_has_a_name_of_its_own():
     fields = {**BASE, 41: "a", 44: "1.00"}
-    assert command_of(Message("FIX.4.4", "G", fields), 1).replace.text_id == "x"
+    assert command("G", fields).replace.text_id == "x"
     with pytest.raises(ValueError, match=r"ClOrdID\(11\) is that of the order"):
-        command_of(Message("FIX.4.4", "G", {**fields, 11: "a"}), 1)
+        command("G", {**fields, 11: "a"})

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 
 from matchengine.fix import fix_session as session_module
-from matchengine.fix import trader as trader_module
 from matchengine.fix.acceptor import FixConnection
 from matchengine.fix.codec import Decoder, frame, pack
 from matchengine.fix.fix_session import SECOND, FixSession
@@ -261,29 +260,6 @@ class Log:
         return True
 
 
-@pytest.mark.parametrize(("recalled", "average"), [(4, "2"), (3, "0")])
-def test_an_average_price_is_told_unless_the_first_trades_are_too_old(monkeypatch, recalled, average):
-    monkeypatch.setattr(trader_module, "_RECALLED", recalled)
-    trades = [pb.Report(sequence=n, order_id=1, last_px="2", last_qty="1", cum_qty=str(n - 1)) for n in range(2, 6)]
-
-    async def open_orders():
-        return [pb.OrderResponse(order_id=1, cum_qty="4")]
-
-    async def executions(first, limit):
-        """A page may have fewer trades than its limit, although there are more."""
-        page = trades[first - 2 :][: min(limit, 2)]
-        return pb.ExecutionsResponse(reports=page, next=first + len(page), more=page[-1] is not trades[-1])
-
-    reader = SimpleNamespace(account=1, open_orders=open_orders, executions=executions)
-    session = FixSession("EXCHANGE", "CLIENT", DICTIONARY)
-    trader = FixTrader(
-        session, None, reader, None, Log(), pb.GatewaySession(epoch=1, reported=5), 5, lambda: None, SessionSettings(1)
-    )
-    asyncio.run(trader.recall())
-    order = pb.OrderResponse(order_id=1, found=True, leaves_qty="1", cum_qty="4")
-    assert dict(trader._execution.status(order, None).body)[6] == average
-
-
 def test_the_client_says_what_it_has_read():
     line = Line()
     line.session.send("8", [(17, "trade")], line.now, is_kept=True)
@@ -309,10 +285,10 @@ def test_a_client_can_begin_again():
     [
         ("D", [(11, "x")], "1 55"),
         ("D", [(11, "x"), (55, 65 * "A")], "5 55"),
-        ("q", [*CANCEL_ALL, (5000, "x")], "0 5000"),
-        ("q", [*CANCEL_ALL, (40, 1)], "2 40"),
+        ("0", [(5000, "x")], "0 5000"),
+        ("0", [(40, 1)], "2 40"),
         ("q", [*CANCEL_ALL, (58, "")], "4 58"),
-        ("q", [(11, "x"), (530, 2), (60, format_time(START))], "5 530"),
+        ("q", [(11, "x"), (530, 8), (60, format_time(START))], "5 530"),
         ("q", [(11, "x"), (530, 7), (60, "20260631-00:00:00")], "6 60"),
         ("q", [*CANCEL_ALL, (11, "y")], "13 11"),
         ("q", [*CANCEL_ALL, (43, "N")], "14 43"),

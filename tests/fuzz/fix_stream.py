@@ -7,10 +7,10 @@ from contextlib import suppress
 
 from matchengine.fix.acceptor import FixConnection
 from matchengine.fix.codec import MAX_BODY_BYTES, Decoder, frame, pack
-from matchengine.fix.dictionary import entries
 from matchengine.fix.fix_session import SECOND, FixSession
-from matchengine.fix.messages import DICTIONARY, SYMBOLS
-from matchengine.fix.orders import command_of
+from matchengine.fix.messages import DICTIONARY
+from matchengine.fix.orders import command_of, plain_request
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
 
 _NOW = 1_800_000_000 * SECOND
@@ -43,10 +43,10 @@ def run(data: bytes) -> None:
     middle = len(data) // 2
     for message in connection.receive(data[:middle], _NOW) + connection.receive(data[middle:], _NOW):
         if message.type == "V":
-            assert all(entry[55] for entry in entries(message, *SYMBOLS))
+            assert len(message.all(55)) == int(message.get(146))
         elif message.type in ("D", "F", "G", "q"):
             with suppress(ValueError):
-                command_of(message, 1)
+                command_of(plain_request(message), SessionSettings(1))
     connection.tick(_NOW + SECOND)
     answers = Decoder()
     answers.feed(bytes(session.output))

@@ -109,7 +109,7 @@ def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_p
             assert [level.quantity for level in (await reader.depth("ACME")).bids] == ["3"]
             accepted, trade, _ = await client.new_order("ACME", SELL, "1", "1.00", cl_ord_id=2)
             assert (accepted.order_id, trade.trade_id) == (3, 2)
-            positions = [int(each.partition("-")[0]) for each in await exec_ids(place, 5)]
+            positions = [int(each.split("-")[1]) for each in await exec_ids(place, 5)]
             assert sorted(positions) == [5, 6, 7]
             assert lost.isdisjoint(await exec_ids(place, 5))
 

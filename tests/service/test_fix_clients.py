@@ -1,69 +1,20 @@
 """FIX clients at a gateway, beside a node in the same process: what a Logon brings them, and what it does not."""
 
+# ruff: noqa: F811 - arguments are fixtures
 from __future__ import annotations
 
 import asyncio
 import time
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 
 import pytest
+from fix_desk import RESET, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from fix_client import FixClient
-from matchengine.cluster.processes import free_addresses
-from matchengine.exchange_machine import RecordedExchange
 from matchengine.fix import execution, fix_session, trader
-from matchengine.fix.gateway import FixGateway, GatewayConfig
 from matchengine.fix.link import FixLink
-from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
-from matchengine.sessions import SessionMachine
 from matchengine.v1 import exchange_pb2 as pb
-
-RESET = (141, "Y")
-
-
-@pytest.fixture
-def exchange_node(exchange_node):
-    """One that can be followed."""
-    return type(exchange_node)(SessionMachine(RecordedExchange()))
-
-
-@pytest.fixture
-def gateway(trading, exchange_node):
-    """``async with gateway(before) as (alice, reader)``: a client of account 1 that has not logged on yet.
-
-    ``before(client)``, if given, changes the exchange before there is a gateway.  Keywords are her settings.
-    """
-
-    @asynccontextmanager
-    async def start(before=None, **settings):
-        async with trading(level=4) as (client, reader):
-            if before is not None:
-                await before(client)
-            (address,) = free_addresses(1)
-            config = GatewayConfig(
-                address, "MATCHENGINE", {"ALICE": SessionSettings(1, **settings)}, exchange_node.served_at
-            )
-            running = asyncio.create_task(FixGateway(config).run())
-            alice = FixClient(address, "ALICE")
-            try:
-                yield alice, reader
-            finally:
-                alice.disconnect()
-                running.cancel()
-                await asyncio.gather(running, return_exceptions=True)
-
-    return start
-
-
-async def log_on(client, *fields):
-    """Log on as soon as the gateway listens, and as soon as it knows that the last connection has ended."""
-    async with asyncio.timeout(30):
-        while True:
-            try:
-                return await asyncio.to_thread(client.log_on, *fields)
-            except (ConnectionRefusedError, AssertionError):
-                await asyncio.sleep(0)
 
 
 async def test_orders_from_before_a_new_session_are_not_executed(gateway):

@@ -7,7 +7,7 @@ import time
 from contextlib import asynccontextmanager
 
 import pytest
-from test_fix_clients import exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from fix_desk import exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.client.exchange import BUY, SELL
 from matchengine.fix import queries

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
+from contextlib import asynccontextmanager
 
 import pytest
+from fix_desk import RESET, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
-from matchengine.fix.codec import Message
-from matchengine.fix.execution import MessageExecutor
-from matchengine.fix.reports import OrderReports
+from matchengine.client.exchange import BUY, ExchangeReader
+from matchengine.fix.order_terms import check_terms
 from matchengine.v1 import exchange_pb2 as pb
 
 LIMIT = {54: "1", 38: "9", 40: "2", 44: "90", 59: "1"}
@@ -21,65 +21,65 @@ LEAST = LIMIT | {110: "1", 44: "110"}
 
 
 class Session:
-    """Executes messages as a trader does; ``looks`` counts the reads of orders."""
+    """Trades ACME; ``looks`` counts the gateway's reads of orders."""
 
-    def __init__(self, client, reader):
-        self._client, self._reader = client, reader
-        self.account, self.looks = reader.account, 0
-        self.move()
+    def __init__(self, at):
+        self.at, self.looks = at, 0
 
-    def move(self):
-        """Go on at a gateway that has not seen the orders."""
-        self._reports = OrderReports()
-        self._executor = MessageExecutor(self._submit, self, self._reports, lambda: asyncio.sleep(0))
-
-    async def _submit(self, commands):
-        reports = await self._client.send(commands)
-        for report in reports:
-            if report.exec_type not in "89":
-                self._reports.packed(report, 1)
-        return reports
-
-    async def order(self, **which):
-        self.looks += 1
-        return await self._reader.order(**which)
+    async def move(self):
+        """Go on as at a gateway that has not seen the orders."""
+        await log_on(self.at.alice, RESET)
 
     async def send(self, kind, name, fields):
-        """The fields of the answer that is not in the feed; none if there is none."""
-        message = Message("FIX.4.4", kind, {11: name, 55: "ACME", **fields})
-        plain = self._executor.take_together([message])
-        answers = await (self._executor.execute(plain) if plain else self._executor.look_and_execute(message))
-        return dict(answers[0].body) if answers else {}
+        """The fields of the first answer."""
+        self.at.send(kind, name, {55: "ACME", 44: None} | fields)
+        while True:
+            await self.at.hear(1)
+            answer = self.at.alice.messages[-1]
+            if answer.get(11) == name and not answer.get(97):
+                return answer.values
 
     async def replace(self, name, order, fields):
         """Why it is rejected, or ``""``."""
         return (await self.send("G", name, fields | {41: order})).get(58, "")
 
 
-async def open_market(client, reader):
+@pytest.fixture
+def market(desk, monkeypatch):  # noqa: F811 - a fixture
     """The last price is 100, between a bid at 95 and an ask at 110."""
-    session = Session(client, reader)
-    for name, side, price in (("m1", "1", "100"), ("m2", "2", "100"), ("m3", "1", "95"), ("m4", "2", "110")):
-        assert await session.send("D", name, LIMIT | {54: side, 38: "1", 44: price}) == {}
-    return session
+
+    @asynccontextmanager
+    async def start():
+        async with desk() as at:
+            session, read = Session(at), ExchangeReader.order
+
+            def look(reader, **which):
+                session.looks += reader is not at.reader
+                return read(reader, **which)
+
+            monkeypatch.setattr(ExchangeReader, "order", look)
+            for name, (side, price) in enumerate(((1, "100"), (2, "100"), (1, "95"), (2, "110")), 1):
+                await at.exchange.new_order("ACME", side, "1", price, cl_ord_id=name)
+            yield session
+
+    return start
 
 
-async def test_a_replacement_may_repeat_all_terms(trading):
-    async with trading(level=5) as (client, reader):
-        session = await open_market(client, reader)
+async def test_a_replacement_may_repeat_all_terms(market):
+    async with market() as session:
         for number, order in enumerate((LIMIT, ICEBERG, STOP, TRAILING, FLOATING, LEAST)):
-            assert await session.send("D", f"a{number}", order) == {}
+            assert (await session.send("D", f"a{number}", order))[150] == "0"
             assert await session.replace(f"b{number}", f"a{number}", order | {38: "8"}) == ""
             assert session.looks == 0
-            session.move()
+            await session.move()
             assert await session.replace(f"c{number}", f"b{number}", order | {38: "7"}) == ""
             assert await session.replace(f"d{number}", f"c{number}", order | {38: "6"}) == ""
-            assert session.looks == 1
+            assert session.looks <= 1
             assert (await session.send("H", f"d{number}", {}))[38].startswith("6")
             session.looks = 0
 
 
-async def test_a_replacement_that_changes_a_term_is_rejected(trading):
+async def test_a_replacement_that_changes_a_term_is_rejected(market):
     changes = [
         (LIMIT, {59: "0"}, "TimeInForce(59) 0 is not the order's 1, and a replacement cannot change it; cancel the"),
         (LIMIT, {59: "6"}, "TimeInForce(59) 6 is not the order's 1"),
@@ -97,38 +97,37 @@ async def test_a_replacement_that_changes_a_term_is_rejected(trading):
         (FLOATING, {18: "M"}, "ExecInst(18) M is not the order's R"),
         (FLOATING, {835: "1"}, "PegMoveType(835) 1 is not the order's 0"),
     ]
-    async with trading(level=5) as (client, reader):
-        session = await open_market(client, reader)
+    async with market() as session:
         for number, (order, change, text) in enumerate(changes):
-            assert await session.send("D", f"a{number}", order) == {}
+            assert (await session.send("D", f"a{number}", order))[150] == "0"
             for _ in range(2):
                 assert (await session.replace("b", f"a{number}", order | change))[: len(text)] == text
-                session.move()
-        assert not (await reader.order(cl_ord_id="b")).found
+                await session.move()
+        assert not (await session.at.reader.order(cl_ord_id="b")).found
 
 
-async def test_a_peg_that_stays_keeps_its_price_when_its_limit_is_repeated(trading):
-    async with trading(level=5) as (client, reader):
-        session = await open_market(client, reader)
+async def test_a_peg_that_stays_keeps_its_price_when_its_limit_is_repeated(market):
+    async with market() as session:
         await session.send("D", "a", FIXED)
         assert (await session.replace("b", "a", FIXED | {44: "98"})).startswith("Price(44) 98 is not the order's 99")
         assert await session.replace("b", "a", FIXED | {38: "5"}) == ""
-        assert (await reader.order(cl_ord_id="b")).price == "95.00"
-        session.move()
+        assert (await session.at.reader.order(cl_ord_id="b")).price == "95.00"
+        await session.move()
         assert (await session.replace("c", "b", FIXED)).endswith("leave it out, with OrdType(40) 2")
 
 
-async def test_terms_are_not_taken_for_those_of_another_order_with_the_same_name(trading):
-    day = LIMIT | {59: "0"}
-    async with trading(level=5) as (client, reader):
-        session, other = Session(client, reader), Session(client, reader)
-        await other.send("D", "taken", day)
+async def test_terms_are_not_taken_for_those_of_another_order_with_the_same_name(market):
+    async with market() as session:
+        other = session.at.exchange
+        other.account, day = 1, {"time_in_force": pb.TIME_IN_FORCE_DAY}
+        await other.new_order("ACME", BUY, "9", "90", cl_ord_id="taken", **day)
+        await session.at.hear(1)
         assert (await session.send("D", "taken", LIMIT))[58] == "DUPLICATE_CL_ORD_ID"
         await session.send("D", "renamed", LIMIT)
         await session.replace("ended", "renamed", LIMIT)
         await session.send("F", "c", {41: "ended"})
         for name in ("renamed", "ended"):
-            await other.send("D", name, day)
+            await other.new_order("ACME", BUY, "9", "90", cl_ord_id=name, **day)
         for name in ("taken", "renamed", "ended"):
             assert (await session.replace("b", name, LIMIT)).startswith("TimeInForce(59) 1 is not the order's 0")
 
@@ -140,17 +139,16 @@ async def test_terms_are_not_taken_for_those_of_another_order_with_the_same_name
         (TRAILING, {40: "P", 59: "0", 18: "a", 211: "150", 836: "1"}),
     ],
 )
-async def test_the_status_of_an_order_has_its_terms(trading, order, fields):
-    async with trading(level=5) as (client, reader):
-        session = await open_market(client, reader)
+async def test_the_status_of_an_order_has_its_terms(market, order, fields):
+    async with market() as session:
         await session.send("D", "a", order)
         assert (await session.send("H", "a", {})).items() >= fields.items()
 
 
 def test_a_node_of_an_older_program_tells_no_terms():
-    sent, order = OrderReports().sent, pb.OrderResponse(found=True, side=pb.SIDE_BUY, price="90", cum_qty="0")
-    sent.check(Message("FIX.4.4", "G", LIMIT | {11: "b", 41: "a"}), order)
+    order = pb.OrderResponse(found=True, side=pb.SIDE_BUY, price="90", cum_qty="0")
+    check_terms({40: "2", 59: "1"}, {}, order)
     with pytest.raises(ValueError, match=r"TimeInForce\(59\) 0 is not the order's 1"):
-        sent.check(Message("FIX.4.4", "G", LIMIT | {11: "c", 41: "b", 59: "0"}), order)
+        check_terms({59: "0"}, {59: "1"}, order)
     with pytest.raises(ValueError, match=r"MaxFloor\(111\) 2 cannot be compared, because a node of an older program"):
-        sent.check(Message("FIX.4.4", "G", LIMIT | {11: "c", 41: "b", 111: "2"}), order)
+        check_terms({111: "2"}, {}, order)

@@ -20,6 +20,9 @@ BEGIN: Final = "FIX.4.4"
 #: The largest message, from the length to the checksum.
 MAX_BODY_BYTES: Final = 16_384
 
+#: Fields that may contain any byte, and the field before each that has its length.
+DATA_FIELDS: Final = {89: 93} | {tag: tag - 1 for tag in (91, 96, 213, *range(349, 366, 2), 446, 619, 622)}
+
 #: Tag and value.
 Fields: TypeAlias = Iterable[tuple[int, str | int]]
 
@@ -60,6 +63,10 @@ class Message(msgspec.Struct, eq=False, gc=False):
     def get(self, tag: int) -> str:
         """The value of a field, or ``""`` without it."""
         return self.values.get(tag, "")
+
+    def all(self, tag: int) -> list[str]:
+        """The values of a field in all entries of its group."""
+        return [value for each, value in self.fields if each == tag]
 
 
 class Decoder:
@@ -127,9 +134,18 @@ class Decoder:
 
 def parse(begin: str, body: str) -> Message | None:
     """The message, or None if it does not begin with its type or has a field without a tag."""
+    fields: list[tuple[int, str]] = []
+    parts = iter(body.split("\x01"))
     try:
-        fields = [(_tag(tag), value) for tag, value in [field.split("=", 1) for field in body.split("\x01")]]
-    except ValueError:
+        for part in parts:
+            name, value = part.split("=", 1)
+            tag = _tag(name)
+            if tag in DATA_FIELDS and fields and fields[-1][0] == DATA_FIELDS[tag] and fields[-1][1].isdecimal():
+                length = int(fields[-1][1])
+                while len(value) < length:
+                    value += "\x01" + next(parts)
+            fields.append((tag, value))
+    except (ValueError, StopIteration):
         return None
     kind = fields.pop(0)
     return Message(begin, kind[1], dict(fields), fields) if kind[0] == 35 else None

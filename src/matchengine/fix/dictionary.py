@@ -1,23 +1,24 @@
 """The allowed fields of each message, and the first mistake in a message that breaks the rules.
 
-Rules of this file.  A field that a message must not have is refused, never ignored, because it could change what an
-order means.  The first mistake counts, from the first field on; what is missing comes last.
+Rules of this file.  Only what breaks the rules of FIX is a mistake here, because a session's Reject seldom reaches the
+user of a client.  What the exchange does not offer is refused by the application.  The first mistake counts, from the
+first field on; what is missing comes last.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from matchengine.fix.codec import Message
+from matchengine.fix.codec import DATA_FIELDS, Message
 from matchengine.fix.times import check_time, parse_date
 
 #: Longer values are checked anew each time, so that they take no memory.
 _SHORT: Final = 24
 #: The highest tag of FIX 4.4.
-_LAST_TAG: Final = 956
+LAST_TAG: Final = 956
 
 # SessionRejectReason (373).
 INVALID_TAG: Final = 0
@@ -94,10 +95,10 @@ def at_most(length: int) -> Format:
 # Repetitions are possessive, which saves a third of the time.  What follows them is never one of their characters.
 TEXT: Final = Format("[^\x01]++")
 WHOLE: Final = Format(r"-?+[0-9]{1,18}+")
-DECIMAL: Final = Format(r"-?+[0-9]{1,40}+(?:\.[0-9]{0,40}+|)")
+DECIMAL: Final = Format(r"-?+(?:[0-9]{1,40}+(?:\.[0-9]{0,40}+|)|\.[0-9]{1,40}+)")
 FLAG: Final = Format(r"[YN]")
 # There is no 31st of June.
-TIME: Final = Format(r"[0-9]{8}+-[0-9]{2}+:[0-9]{2}+:[0-9]{2}+(?:\.[0-9]{3,9}+|)", parse=check_time)
+TIME: Final = Format(r"[0-9]{8}+-[0-9]{2}+:[0-9]{2}+:[0-9]{2}+(?:\.[0-9]{3,12}+|)", parse=check_time)
 DATE: Final = Format(r"[0-9]{8}", parse=parse_date)
 
 
@@ -109,15 +110,24 @@ class Group(NamedTuple):
 
 
 class Layout(NamedTuple):
-    """The fields of a message's body; ``groups`` by the tags of their counts, which are optional."""
+    """The fields of a message's body; ``groups`` by the tags of their counts, which are optional.
+
+    A message that ``is_open`` may have any other fields too, also in groups that are not named here.
+    """
 
     required: tuple[int, ...] = ()
     optional: frozenset[int] = frozenset()
     groups: Mapping[int, Group] = {}
+    is_open: bool = False
 
 
-_HEADER: Final = frozenset({34, 43, 49, 50, 52, 56, 57, 97, 115, 116, 122, 128, 129, 142, 143, 144, 145, 369})
+#: The entries of NoHops (627).
+_HOPS: Final = frozenset({628, 629, 630})
+_HEADER: Final = _HOPS.union(
+    {34, 43, 49, 50, 52, 56, 57, 90, 91, 97, 115, 116, 122, 128, 129, 142, 143, 144, 145, 212, 213, 347, 369, 627}
+)
 _REQUIRED_HEADER: Final = (49, 56, 34, 52)
+_TRAILER: Final = frozenset({93, 89})
 
 
 class Dictionary:
@@ -126,8 +136,15 @@ class Dictionary:
     def __init__(self, layouts: Mapping[str, Layout], fields: Mapping[int, Format]) -> None:
         self._layouts = layouts
         self._fields = fields
-        #: The tags of each message's body.
-        self._bodies = {kind: {*each.required, *each.optional, *each.groups} for kind, each in layouts.items()}
+        #: The tags that a message may have once, and those of its groups.
+        self._single = {
+            kind: {*each.required, *each.optional, *each.groups, *_TRAILER, *(_HEADER - _HOPS)}
+            for kind, each in layouts.items()
+        }
+        self._grouped = {
+            kind: _HOPS.union(*({group.first, *group.others} for group in each.groups.values()))
+            for kind, each in layouts.items()
+        }
         # Most values are the same in many messages: sides, symbols, prices and times.
         self._check_short_value = lru_cache(maxsize=4096)(self._check_value)
 
@@ -143,6 +160,9 @@ class Dictionary:
         if problem is not None:
             return problem
         values = message.values
+        for count, group in layout.groups.items():
+            if int(values.get(count, 0)) != len(message.all(group.first)):
+                return Problem(WRONG_COUNT if count in values else MISSING, count)
         for tag in (*_REQUIRED_HEADER, *layout.required):
             if tag not in values:
                 return Problem(MISSING, tag)
@@ -151,71 +171,38 @@ class Dictionary:
         message.is_correct = True
         return None
 
-    def has_group(self, message: Message) -> bool:
-        """Whether a message whose type is known has a repeating group."""
-        return not self._layouts[message.type].groups.keys().isdisjoint(message.values)
+    def is_flat(self, message: Message) -> bool:
+        """Whether a message whose type is known has no field that says how many others follow, or how long they are."""
+        values = message.values
+        has_count = not (self._layouts[message.type].groups.keys() | DATA_FIELDS.keys()).isdisjoint(values)
+        return not has_count and len(values) == len(message.fields)
 
     def format_of(self, tag: int) -> Format:
         """Which values a field can have."""
         return self._fields.get(tag, TEXT)
 
     def _check_fields(self, message: Message, layout: Layout) -> Problem | None:
-        fields, body, groups = message.fields, self._bodies[message.type], layout.groups
-        check_short_value = self._check_short_value
+        single, grouped = self._single[message.type], self._grouped[message.type]
         seen: set[int] = set()
         is_in_header = True
-        position = 0
-        while position < len(fields):
-            tag, value = fields[position]
-            reason = check_short_value(tag, value) if len(value) <= _SHORT else self._check_value(tag, value)
-            if reason is None:
-                if tag in _HEADER:
-                    reason = None if is_in_header else WRONG_ORDER
-                else:
-                    is_in_header = False
-                    if tag not in body:
-                        reason = NOT_IN_THIS_MESSAGE
-            if reason is None and tag in seen:
-                reason = REPEATED
+        for tag, value in message.fields:
+            is_in_header = is_in_header and tag in _HEADER
+            if tag <= 0 or (tag > LAST_TAG and tag not in single and not layout.is_open):
+                return Problem(INVALID_TAG, tag)
+            reason = (self._check_short_value if len(value) <= _SHORT else self._check_value)(tag, value)
             if reason is not None:
                 return Problem(reason, tag)
-            seen.add(tag)
-            position += 1
-            if tag in groups:
-                end = self._end_of_group(fields, position, groups[tag])
-                if isinstance(end, Problem):
-                    return end
-                position = end
+            if tag in _HEADER and not is_in_header:
+                return Problem(WRONG_ORDER, tag)
+            if tag in single:
+                if tag in seen:
+                    return Problem(REPEATED, tag)
+                seen.add(tag)
+            elif tag not in grouped and not layout.is_open:
+                return Problem(NOT_IN_THIS_MESSAGE, tag)
         return None
 
-    def _end_of_group(self, fields: Sequence[tuple[int, str]], start: int, group: Group) -> int | Problem:
-        """The position after the entries of a group, which begin at ``start``, after their count."""
-        count_tag, count = fields[start - 1]
-        found = 0
-        position = start
-        while position < len(fields) and (fields[position][0] == group.first or fields[position][0] in group.others):
-            tag, value = fields[position]
-            found += tag == group.first
-            reason = self._check_value(tag, value) if found else WRONG_ORDER
-            if reason is not None:
-                return Problem(reason, tag)
-            position += 1
-        return position if found == int(count) else Problem(WRONG_COUNT, count_tag)
-
     def _check_value(self, tag: int, value: str) -> int | None:
-        if tag not in self._fields and not 0 < tag <= _LAST_TAG:
-            return INVALID_TAG
-        return self.format_of(tag).check(value) if value else WITHOUT_VALUE
-
-
-def entries(message: Message, count: int, group: Group) -> list[dict[int, str]]:
-    """The entries of a checked message's group, by the tag of its count."""
-    found: list[dict[int, str]] = []
-    position = next((place for place, (tag, _) in enumerate(message.fields, 1) if tag == count), len(message.fields))
-    for tag, value in message.fields[position:]:
-        if tag == group.first:
-            found.append({})
-        elif tag not in group.others:
-            break
-        found[-1][tag] = value
-    return found
+        if not value:
+            return WITHOUT_VALUE
+        return None if tag in DATA_FIELDS else self.format_of(tag).check(value)

@@ -27,6 +27,7 @@ from matchengine.fix.dictionary import (
     Dictionary,
     Problem,
 )
+from matchengine.fix.messages import REQUEST_IDS
 from matchengine.fix.times import format_time, parse_time
 
 HEARTBEAT: Final = "0"
@@ -575,7 +576,9 @@ def too_low(expected: int, number: int) -> str:
 
 def business_reject(message: Message, reason: int, text: str) -> list[tuple[int, str | int]]:
     """The fields that say why the application cannot process a message, with a BusinessRejectReason (380)."""
-    return [*_route_back(message), (45, message.get(34)), (58, text), (372, message.type), (380, reason)]
+    name = message.get(REQUEST_IDS[message.type]) if message.type in REQUEST_IDS else ""
+    named = [(379, name)] if 0 < len(name) <= _MOST_REPEATED else []
+    return [*_route_back(message), (45, message.get(34)), (58, text), (372, message.type), *named, (380, reason)]
 
 
 def _is_reset(message: Message) -> bool:

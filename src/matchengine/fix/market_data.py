@@ -17,10 +17,8 @@ from matchengine.client.exchange import ExchangeReader
 from matchengine.errors import GapError, RefusedError
 from matchengine.fix import market_entries as market
 from matchengine.fix.codec import Message
-from matchengine.fix.dictionary import entries
 from matchengine.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
 from matchengine.fix.market_entries import MarketEntries
-from matchengine.fix.messages import ENTRY_TYPES, SYMBOLS
 from matchengine.fix.reports import Body
 from matchengine.fix.times import format_time, parse_time
 
@@ -116,6 +114,9 @@ class MarketData:
         wishes, is_once = _wishes_of(request), request.get(263) == _ONCE
         if not (wishes and wishes[0].types):
             self._refuse(request, _UNKNOWN_SYMBOL, "NoMDEntryTypes(267) and NoRelatedSym(146) have to be above 0")
+        elif unknown := wishes[0].types - market.OFFERED:
+            offered = ", ".join(sorted(market.OFFERED))
+            self._refuse(request, _UNSUPPORTED_TYPE, f"MDEntryType(269) {min(unknown)} is not one of {offered}")
         elif is_once and market.TRADE in wishes[0].types:
             self._refuse(request, _UNSUPPORTED_TYPE, "trades need a subscription: SubscriptionRequestType(263) 1")
         else:
@@ -249,11 +250,8 @@ def _name_of(request: Message) -> _RequestName:
 
 def _wishes_of(request: Message) -> list[_Wish]:
     """What a MarketDataRequest asks for, by symbol."""
-    types = frozenset(entry[269] for entry in entries(request, *ENTRY_TYPES))
+    types = frozenset(request.all(269))
     depth = int(request.get(264))
     levels = depth if 0 < depth < _MOST_LEVELS else _MOST_LEVELS
     is_incremental, is_by_order = request.get(265) == _INCREMENTAL, request.get(266) == "N"
-    return [
-        _Wish(request.get(262), entry[55], types, levels, is_incremental, is_by_order)
-        for entry in entries(request, *SYMBOLS)
-    ]
+    return [_Wish(request.get(262), symbol, types, levels, is_incremental, is_by_order) for symbol in request.all(55)]

@@ -20,6 +20,7 @@ _LOW: Final = "8"
 _VOLUME: Final = "B"
 OF_BOOK: Final = frozenset((BID, OFFER))
 OF_DAY: Final = frozenset((_OPENING, _HIGH, _LOW, _VOLUME))
+OFFERED: Final = OF_BOOK | OF_DAY | {TRADE}
 
 #: MDUpdateAction (279).
 NEW: Final = 0

@@ -1,7 +1,7 @@
-"""The terms of an order as FIX fields, and whether a replacement repeats them.
+"""The terms of an order as FIX fields, and whether a request to change or cancel it repeats them.
 
-Rules of this file.  A replacement changes only quantity, price and post-only.  Any other term that it names has to be
-the order's.  The exchange is asked unless the session knows the same fields from an earlier message.
+Rules of this file.  A replacement changes only quantity, price and post-only.  Any other term that a request names has
+to be the order's.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.fix.codec import Message
-from matchengine.fix.orders import BASIS_POINTS, FIXED, PEGGED, PEGS, TIMES_IN_FORCE, TRAILING, peg_of
+from matchengine.fix.orders import BASIS_POINTS, DECIMALS, FIXED, PEGGED, PEGS, SIDES, TIMES_IN_FORCE, TRAILING, peg_of
 from matchengine.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -20,6 +20,8 @@ FixTerms: TypeAlias = dict[int, str]
 
 #: In the order in which they are checked: a field that names a term says more than the type that follows from it.
 _NAMES: Final = {
+    37: "OrderID",
+    55: "Symbol",
     54: "Side",
     99: "StopPx",
     18: "ExecInst",
@@ -34,9 +36,10 @@ _NAMES: Final = {
     111: "MaxFloor",
     110: "MinQty",
 }
-#: All but ExecInst and Price, which are terms only in part.
-_TAGS: Final = frozenset(_NAMES) - {18, 44}
-_DECIMALS: Final = frozenset({44, 99, 110, 111, 211})
+#: Which order is meant, beside its ClOrdID.
+_IDENTITY: Final = frozenset({37, 55, 54})
+#: By the type of a request.  ExecInst and Price are terms only in part.
+_TAGS: Final = {"D": frozenset(_NAMES) - {18, 37, 44}, "F": _IDENTITY, "G": frozenset(_NAMES) - {18, 44}}
 #: The exchange keeps these only while a stop order waits, or a price follows the book.
 _OF_TYPE: Final = frozenset({18, 40, 44, 99, 211, 835, 836})
 #: Nodes of an older program do not tell these, and every replacement may have them.
@@ -45,14 +48,19 @@ _TIMES_IN_FORCE: Final = {value: code for code, value in TIMES_IN_FORCE.items() 
 _PEGS: Final = {value: code for code, value in PEGS.items()}
 _DAY: Final = "0"
 _GTD: Final = "6"
-#: Of so many open orders a session knows the terms.
-_MOST_KNOWN: Final = 10_000
+#: OrderID (37) of an order that has none.
+NO_ORDER: Final = "NONE"
 
 
 def terms_of(message: Message) -> FixTerms:
-    """The terms that a new order has, or that a replacement names."""
+    """The terms that a new order has, or that a request to change or cancel one names."""
     values = message.values
-    terms = {tag: values[tag] for tag in _TAGS.intersection(values)}
+    terms = {tag: values[tag] for tag in _TAGS[message.type].intersection(values)}
+    # A client that has not heard of its order yet may fill the field all the same.
+    if terms.get(37) in (NO_ORDER, "0"):
+        del terms[37]
+    if message.type == "F":
+        return terms
     if 18 in values and (peg := peg_of(message)):
         terms[18] = peg
     if 44 in values and values.get(835) == FIXED:
@@ -90,54 +98,22 @@ def _ord_type(order: pb.OrderResponse) -> str:
     return "2" if order.price else "1"
 
 
-class SentTerms:
-    """The terms with which a session has sent its open orders, by their ClOrdIDs.
+def check_terms(terms: FixTerms, known: FixTerms, order: pb.OrderResponse) -> None:
+    """Raise ValueError if a request names ``terms`` that an open order does not have.
 
-    An order is noted before it is executed, because the report of its end may come before the answer.
+    ``known`` has those with which the order was sent, of which the exchange does not keep all.
     """
-
-    def __init__(self) -> None:
-        self._known: dict[str, FixTerms] = {}
-
-    def take(self, message: Message) -> bool:
-        """Note an order or a replacement; False for a replacement that cannot be judged without the exchange."""
-        terms = terms_of(message)
-        if message.type == "G":
-            sent = self._known.get(message.values[41])
-            if sent is None or not terms.items() <= sent.items():
-                return False
-            terms = sent
-        self._note(message.values[11], terms)
-        return True
-
-    def check(self, replacement: Message, order: pb.OrderResponse) -> None:
-        """Note a replacement of an open order; ValueError if it names a term that the order does not have."""
-        terms, sent = terms_of(replacement), self._known.get(replacement.get(41), {})
-        told = {**told_terms(order), 54: str(order.side)}
-        for tag in _NAMES:
-            if tag not in terms or _is_same(tag, terms[tag], sent.get(tag)) or _holds(tag, terms[tag], order, told):
-                continue
-            has = told.get(tag) or sent.get(tag)
-            if has or order.time_in_force or tag not in _USUAL:
-                raise ValueError(f"{_NAMES[tag]}({tag}) {terms[tag]} {_rule(tag, has, order)}")
-        self._note(replacement.get(11), sent | terms)
-
-    def _note(self, name: str, terms: FixTerms) -> None:
-        # If the name is in use, only the exchange knows which of the two orders will have it.
-        if self._known.pop(name, None) is None and len(self._known) < _MOST_KNOWN:
-            self._known[name] = terms
-
-    def forget(self, name: str) -> None:
-        """The order has ended or has another name, or the message with this name was rejected."""
-        self._known.pop(name, None)
-
-    def clear(self) -> None:
-        """Forget all orders."""
-        self._known.clear()
+    told = {**told_terms(order), 37: str(order.order_id), 55: order.symbol, 54: str(order.side)}
+    for tag in _NAMES:
+        if tag not in terms or _is_same(tag, terms[tag], known.get(tag)) or _holds(tag, terms[tag], order, told):
+            continue
+        has = told.get(tag) or known.get(tag)
+        if has or order.time_in_force or tag not in _USUAL:
+            raise ValueError(f"{_NAMES[tag]}({tag}) {terms[tag]} {_rule(tag, has, order)}")
 
 
 def _is_same(tag: int, value: str, other: str | None) -> bool:
-    return other is not None and (Decimal(value) == Decimal(other) if tag in _DECIMALS else value == other)
+    return other is not None and (Decimal(value) == Decimal(other) if tag in DECIMALS else value == other)
 
 
 def _holds(tag: int, value: str, order: pb.OrderResponse, told: FixTerms) -> bool:
@@ -146,6 +122,8 @@ def _holds(tag: int, value: str, order: pb.OrderResponse, told: FixTerms) -> boo
         time = min((parse_time if tag == 126 else parse_date)(value), MAX_INT64)
         # The status of an order has whole milliseconds.
         return bool(order.expire_time) and (time == order.expire_time or value == told.get(tag))
+    if tag == 54:
+        return SIDES.get(value) == order.side
     if tag == 110:
         # The exchange does not keep the minimum: an order rests only after it has traded that much.
         return 0 < Decimal(value) <= Decimal(order.cum_qty)
@@ -161,6 +139,8 @@ def _rule(tag: int, has: str | None, order: pb.OrderResponse) -> str:
     """Why a field is refused, behind its name and value; ``has`` is the order's value, if one is known."""
     if tag in (126, 432) and order.expire_time:
         has = format_time(order.expire_time)
+    if tag in _IDENTITY:
+        return f"is not the order's {has}"
     if has:
         return f"is not the order's {has}, and a replacement cannot change it; cancel the order and send a new one"
     if not order.time_in_force:

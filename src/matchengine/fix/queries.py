@@ -16,13 +16,14 @@ from matchengine.client.exchange import ExchangeReader
 from matchengine.errors import RefusedError
 from matchengine.fix import reports
 from matchengine.fix.codec import Message
-from matchengine.fix.dictionary import entries
-from matchengine.fix.execution import MessageExecutor, OutgoingMessage
+from matchengine.fix.execution import MessageExecutor
 from matchengine.fix.fix_session import BUSINESS_REJECT, business_reject
-from matchengine.fix.messages import QUOTED
-from matchengine.fix.orders import check_account
-from matchengine.fix.reports import Body
+from matchengine.fix.orders import SIDES, account_of, check_account, check_values, plain_number
+from matchengine.fix.report_feed import reports_up_to
+from matchengine.fix.reports import Body, OutgoingMessage, new_id
+from matchengine.fix.settings import SessionSettings
 from matchengine.fix.times import format_time
+from matchengine.fix.tracked_orders import average_price, name_of
 from matchengine.v1 import exchange_pb2 as pb
 
 _QUOTE: Final = "S"
@@ -40,27 +41,39 @@ _VALID: Final = 0
 _NOTHING_FOUND: Final = 2
 #: QuoteType (537).
 _INDICATIVE: Final = 0
-#: By the client's Side (54): that of the exchange, and the tags of price and size.  A buyer gets an offer.
-_QUOTED_SIDES: Final = {"1": (pb.SIDE_BUY, 133, 135), "2": (pb.SIDE_SELL, 132, 134)}
+#: By the client's side: the tags of price and size.  A buyer gets an offer.
+_QUOTED_SIDES: Final = {pb.SIDE_BUY: (133, 135), pb.SIDE_SELL: (132, 134)}
+#: The values that are offered, of fields to which FIX gives more.  There are no subscriptions.
+_OFFERED: Final = {
+    54: ("Side", [*SIDES]),
+    263: ("SubscriptionRequestType", ["0"]),
+    559: ("SecurityListRequestType", ["0", "4"]),
+    569: ("TradeRequestType", ["0", "1"]),
+    585: ("MassStatusReqType", ["1", "7"]),
+    724: ("PosReqType", ["0"]),
+}
+#: Fields by which a TradeCaptureReportRequest cannot choose trades.
+_NO_CRITERIA: Final = {17: "ExecID", 571: "TradeReportID", 580: "NoDates", 880: "TrdMatchID"}
 
 
 class Queries:
     """Answers for the reader's account; ``executor`` knows what the client has heard of its orders."""
 
-    def __init__(self, reader: ExchangeReader, executor: MessageExecutor) -> None:
+    def __init__(self, reader: ExchangeReader, executor: MessageExecutor, settings: SessionSettings) -> None:
         self._reader = reader
         self._executor = executor
+        self._settings = settings
+        self._account = account_of(settings)
 
     async def answer(self, request: Message, *, is_behind: bool) -> list[OutgoingMessage]:
         """The answers to a checked message of a type in :data:`matchengine.fix.messages.QUERIES`."""
         if is_behind:
             return _refusal(request, "earlier messages are still unread; ask again")
         try:
-            check_account(request, self._reader.account)
+            check_account(request, self._settings)
+            check_values(request, _OFFERED)
         except ValueError as error:
             return _refusal(request, str(error))
-        if request.get(263) not in ("", "0"):
-            return _refusal(request, "this request has no subscription: SubscriptionRequestType(263) has to be 0")
         if (request.get(585) == "1" or request.get(559) == "0") and not request.get(55):
             return _refusal(request, "Symbol(55) is missing")
         answer = {
@@ -77,11 +90,11 @@ class Queries:
         found = [each for each in listed if request.get(55) in ("", each.symbol)]
         name = (320, request.get(320))
         if not found:
-            return [OutgoingMessage(_SECURITY_LIST, [name, (322, self._executor.new_id()), (560, _NOTHING_FOUND)])]
+            return [OutgoingMessage(_SECURITY_LIST, [name, (322, new_id()), (560, _NOTHING_FOUND)])]
         answers = []
         for first in range(0, len(found), _FRAGMENT):
             some = found[first : first + _FRAGMENT]
-            body: Body = [name, (322, self._executor.new_id()), (560, _VALID), (393, len(found))]
+            body: Body = [name, (322, new_id()), (560, _VALID), (393, len(found))]
             body += [(893, _flag(some[-1] is found[-1])), (146, len(some))]
             for each in some:
                 # FIX 4.4 has no field for the tick size.
@@ -99,8 +112,9 @@ class Queries:
                     return _refusal(request, text)
         name = (584, request.get(584))
         if not found:
-            body = [*reports.no_order(request, time.time_ns()), name, (911, 0), (912, "Y")]
-            return [OutgoingMessage(reports.EXECUTION_REPORT, body)]
+            answer = reports.no_order(request, self._account)
+            answer.body.extend([name, (911, 0), (912, "Y")])
+            return [answer]
         statuses = await self._executor.statuses(found)
         for status in statuses:
             status.body.extend([name, (911, len(found)), (912, _flag(status is statuses[-1]))])
@@ -108,7 +122,10 @@ class Queries:
 
     async def _trades(self, request: Message) -> list[OutgoingMessage]:
         """The trades among the latest reports of the account."""
-        first, trades = await trades_up_to(self._reader, await self._reader.last_report(), _MOST_ANSWERS)
+        for tag, criterion in _NO_CRITERIA.items():
+            if request.get(tag):
+                return _refusal(request, f"trades cannot be chosen by {criterion}({tag}); leave the field out")
+        first, trades = await reports_up_to(self._reader, await self._reader.last_report(), _MOST_ANSWERS)
         found = [report for report in trades if _is_meant(request, report)]
         name = (568, request.get(568))
         # TradeRequestStatus: reports follow, or this is all.
@@ -118,58 +135,51 @@ class Queries:
         answers = [OutgoingMessage(_TRADES_ACK, body)]
         for report in found:
             head: Body = [name, (748, len(found)), (912, _flag(report is found[-1]))]
-            answers.append(OutgoingMessage(_TRADE_REPORT, head + _trade(report)))
+            answers.append(OutgoingMessage(_TRADE_REPORT, [*head, *_trade(report), (1, self._account)]))
         return answers
 
     async def _positions(self, request: Message) -> list[OutgoingMessage]:
         booked = (await self._reader.account_status()).positions
         found = [each for each in booked if not each.delisted and request.get(55) in ("", each.symbol)]
-        account = self._reader.account
+        account = self._account
         shared: Body = [(710, request.get(710)), (727, len(found)), (728, _VALID if found else _NOTHING_FOUND)]
         # One party is required: the account of the positions.
         shared += [(453, 1), (448, account), (447, "D"), (452, 38), (1, account), (581, request.get(581))]
-        answers = [OutgoingMessage(_POSITIONS_ACK, [(721, self._executor.new_id()), (729, 0), *shared])]
+        answers = [OutgoingMessage(_POSITIONS_ACK, [(721, new_id()), (729, 0), *shared])]
         today = format_time(time.time_ns())[:8]
         for position in found:
-            body: Body = [(721, self._executor.new_id()), (715, today), *shared, *_position(position)]
+            body: Body = [(721, new_id()), (715, today), *shared, *_position(position)]
             answers.append(OutgoingMessage(_POSITION_REPORT, body))
         return answers
 
     async def _quote(self, request: Message) -> list[OutgoingMessage]:
         """The average price of a quantity in the book, on one side or on both."""
-        if len(entries(request, *QUOTED)) != 1 or not request.get(38):
+        if len(request.all(55)) != 1 or not request.get(38):
             return _refusal(request, "a QuoteRequest has one Symbol(55), with an OrderQty(38)")
         symbol = request.get(55)
-        body: Body = [(131, request.get(131)), (117, self._executor.new_id()), (537, _INDICATIVE), (55, symbol)]
-        for side, price_tag, size_tag in (_QUOTED_SIDES[each] for each in request.get(54) or "12"):
+        body: Body = [(131, request.get(131)), (117, new_id()), (537, _INDICATIVE), (55, symbol)]
+        has_price = False
+        for side in [SIDES[request.get(54)]] if request.get(54) else _QUOTED_SIDES:
+            price_tag, size_tag = _QUOTED_SIDES[side]
             try:
-                found = await self._reader.quote(symbol, side, request.get(38))
+                found = await self._reader.quote(symbol, side, plain_number(request.get(38)))
             except RefusedError as error:
                 return _refusal(request, str(error))
             body.append((size_tag, found.filled_quantity))
             if Decimal(found.filled_quantity):
-                body.append((price_tag, reports.average_price(Decimal(found.amount), found.filled_quantity)))
-        return [OutgoingMessage(_QUOTE, body)]
-
-
-async def trades_up_to(reader: ExchangeReader, last: int, count: int) -> tuple[int, list[pb.Report]]:
-    """The trades among the ``count`` reports up to ``last``, and the first of these reports that the nodes know."""
-    first = position = max(1, last - count + 1)
-    trades: list[pb.Report] = []
-    # A page may end early: a node answers from what it has found for the last one.
-    while position <= last:
-        page = await reader.executions(first=position, limit=count)
-        trades += (report for report in page.reports if report.sequence <= last)
-        first, position = max(first, page.known_from), page.next
-        if not page.more:
-            break
-    return first, trades
+                has_price = True
+                body.append((price_tag, average_price(Decimal(found.amount), found.filled_quantity)))
+        # FIX has no Quote without a price.
+        return (
+            [OutgoingMessage(_QUOTE, body)] if has_price else _refusal(request, "the book has no order to trade with")
+        )
 
 
 def _is_meant(request: Message, order: pb.OrderResponse | pb.Report) -> bool:
     """Whether an order has the instrument, the side and the ids that a request names, as far as it does."""
-    values = {55: order.symbol, 54: order.side, 37: order.order_id, 11: order.text_id or order.cl_ord_id}
-    return all(request.get(tag) in ("", str(value)) for tag, value in values.items())
+    values = {55: order.symbol, 37: str(order.order_id), 11: name_of(order)}
+    has_side = SIDES.get(request.get(54), order.side) == order.side
+    return has_side and all(request.get(tag) in ("", value) for tag, value in values.items())
 
 
 def _trade(report: pb.Report) -> Body:
@@ -177,8 +187,7 @@ def _trade(report: pb.Report) -> Body:
     name, when = reports.exec_id(report, report.sequence), format_time(report.exchange_time)
     body: Body = [(571, name), (150, report.exec_type), (17, name), (527, report.trade_id), (570, "Y")]
     body += [(55, report.symbol), (32, report.last_qty), (31, report.last_px), (75, when[:8]), (60, when)]
-    body += [(552, 1), (54, report.side), (37, report.order_id), (11, report.text_id or report.cl_ord_id)]
-    return [*body, (1, report.account)]
+    return [*body, (552, 1), (54, report.side), (37, report.order_id), (11, name_of(report))]
 
 
 def _position(position: pb.Position) -> Body:

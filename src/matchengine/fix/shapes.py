@@ -42,10 +42,10 @@ class ShapeReader:
 
     def _can_teach(self, message: Message) -> bool:
         """Whether all messages with the same tags are correct if their values are."""
-        # A message that is sent again needs another field, and a group has as many entries as its count says.
-        if message.type not in self._dictionary or _POSS_DUP in message.values or self._dictionary.has_group(message):
+        # A message that is sent again needs another field.
+        if message.type not in self._dictionary or _POSS_DUP in message.values:
             return False
-        return self._dictionary.check(message) is None
+        return self._dictionary.is_flat(message) and self._dictionary.check(message) is None
 
 
 class _Shape:

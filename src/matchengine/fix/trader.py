@@ -9,43 +9,32 @@ for each other, so none is overtaken by an older one.  They do not wait for answ
 from __future__ import annotations
 
 import asyncio
-import logging
-import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import aclosing, suppress
 from itertools import islice
 from typing import Final, NamedTuple
 
 from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.client.feeds import SharedReports
-from matchengine.errors import ForbiddenError
 from matchengine.exchange.types import Reason
-from matchengine.fix import reports
 from matchengine.fix.client_connection import ClientConnection
 from matchengine.fix.codec import Message
-from matchengine.fix.execution import MessageExecutor, OutgoingMessage
+from matchengine.fix.execution import MessageExecutor
 from matchengine.fix.fix_session import SECOND, FixSession
 from matchengine.fix.messages import QUERIES
-from matchengine.fix.queries import Queries, trades_up_to
-from matchengine.fix.reports import OrderReports
+from matchengine.fix.orders import account_of
+from matchengine.fix.queries import Queries
+from matchengine.fix.report_feed import ReportFeed
 from matchengine.fix.session_log import SessionLog, SessionLostError
 from matchengine.fix.settings import SessionSettings
-from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
-
-logger = logging.getLogger(__name__)
 
 #: Numbers of messages that are reserved before they are needed.
 _RESERVE: Final = 10_000
 #: Messages that are executed together.
 _MOST_TOGETHER: Final = 256
-#: Reports that are read again to know the average prices of open orders.
-_RECALLED: Final = 1_000
 #: For so long, orders outlive the connection of a client that wants them to end with it.
 OUTLIVED_S: Final = 10.0
-#: How long a rejection waits for the reports before it.
-_ORDERLY_S: Final = 5.0
 #: Why the exchange rejects the commands of a revoked trader, and those of a gateway that has lost the session.
 _NOT_GRANTED: Final = Reason.ACCOUNT_NOT_GRANTED.name
 
@@ -86,19 +75,14 @@ class FixTrader:
         self.settings = settings
         self._exchange = exchange
         self._reader = reader
-        self._all_reports = all_reports
         self._log = log
         self._on_change = on_change
-        self._reports = OrderReports()
-        self._execution = MessageExecutor(self._execute, reader, self._reports, self._caught_up)
-        self._queries = Queries(reader, self._execution)
+        self._feed = ReportFeed(session, reader, all_reports, account_of(settings), claimed.reported, told, on_change)
+        self._execution = MessageExecutor(self._execute, reader, self._feed, settings)
+        self._queries = Queries(reader, self._execution, settings)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
         self._link: ClientConnection | None = None
-        #: The position of the last report in the account's feed.
-        self._last_report = claimed.reported
-        self._told = told
-        self._has_followed = asyncio.Event()
         self._read = _Progress(0, claimed.answered, claimed.reported, session.numbering)
         #: What the client will have when it answers the last question.
         self._asked: _Progress | None = None
@@ -118,8 +102,8 @@ class FixTrader:
 
     @property
     def has_waiting(self) -> bool:
-        """Whether any of the client's messages are not executed yet."""
-        return len(self._waiting) > self._executing
+        """Whether any of the client's messages are not answered yet."""
+        return bool(self._waiting)
 
     def receive(self, messages: Sequence[Message]) -> None:
         """Take messages of the client."""
@@ -158,7 +142,7 @@ class FixTrader:
             # What waits has no answer yet, also if it is being executed or was executed before.
             # Those that come again may wait behind later ones.
             answered = min([session.unanswered, *(int(message.get(34)) for message in self._of_this_numbering(0))])
-            self._asked = _Progress(session.next_out, answered, self._last_report, session.numbering)
+            self._asked = _Progress(session.next_out, answered, self._feed.position, session.numbering)
             session.ask_whether_read(now)
             self._on_change()
 
@@ -217,19 +201,7 @@ class FixTrader:
 
     async def follow(self, link: ClientConnection) -> None:
         """Send all reports about the account's orders; for as long as the client is here."""
-        account, trader = self._reader.account, self._reader.trader
-        while True:
-            async with aclosing(self._all_reports.batches(account, self._last_report, trader)) as batches:
-                async for batch in batches:
-                    if batch.gap:
-                        break
-                    self._tell(batch.rows())
-                    if link.is_behind:
-                        break
-            if batch.gap:
-                await self._begin_again()
-            # The exchange keeps the others meanwhile: here they would fill the memory.
-            await link.until_read()
+        await self._feed.follow(link)
 
     async def follow_again(self, link: ClientConnection) -> None:
         """As :meth:`follow`, from the last report on of which the client has said that it has read it.
@@ -237,55 +209,12 @@ class FixTrader:
         After a Logon, a client reads nothing before it has asked for what it has missed.  By then, the first reports of
         very many are not kept any more.
         """
-        self._told = max(self._told, self._last_report)
-        self._last_report = self._read.reported
-        self._reports.forget()
-        await self.recall()
+        await self._feed.go_back(self._read.reported)
         await self.follow(link)
 
-    def _tell(self, news: Sequence[AnyReport]) -> None:
-        """Send the next reports of the feed."""
-        bodies, packed = [], self._reports.packed
-        for position, report in enumerate(news, self._last_report + 1):
-            if body := packed(report, position):
-                if position <= self._told:
-                    # PossResend: the client may have heard this from the gateway that had the session before.
-                    body = f"97=Y\x01{body}"
-                    self._execution.heard.add((report.exec_type, report.text_id or str(report.cl_ord_id)))
-                bodies.append(body)
-        self._last_report += len(news)
-        if bodies:
-            self.session.send_packed(reports.EXECUTION_REPORT, bodies, time.time_ns(), is_kept=True)
-            self._on_change()
-        self._has_followed.set()
-
     async def recall(self) -> None:
-        """Learn from the last trades that the client has read at which prices its orders have traded."""
-        # That is needed only for orders that are still open, or have ended since.
-        has_unread = self._last_report < self._told
-        if has_unread or any(order.cum_qty.strip("0.") for order in await self._reader.open_orders()):
-            _, trades = await trades_up_to(self._reader, self._last_report, _RECALLED)
-            for report in trades:
-                self._reports.count(report)
-
-    async def _begin_again(self) -> None:
-        """Tell how the open orders are now, because no node remembers what has happened to them."""
-        where = {"client": self.session.peer_id, "position": self._last_report}
-        logger.warning("%(client)s: reports after %(position)s are no longer known", where)
-        self._reports.forget()
-        self._last_report = await self._reader.last_report()
-        for order in await self._reader.open_orders():
-            self._send(self._execution.status(order, None))
-
-    async def _caught_up(self) -> None:
-        """Return when the client has been told what was executed before this call."""
-        # A trader whose account was revoked hears no more reports, but has to hear that its orders are rejected.
-        with suppress(TimeoutError, ForbiddenError):
-            last = await self._reader.last_report()
-            async with asyncio.timeout(_ORDERLY_S):
-                while self.session.is_connected and self._last_report < last:
-                    self._has_followed.clear()
-                    await self._has_followed.wait()
+        """See :meth:`ReportFeed.recall`."""
+        await self._feed.recall()
 
     async def renew(self) -> None:
         """Put off the end of the account's orders, until cancelled; it comes soon after that."""
@@ -301,22 +230,20 @@ class FixTrader:
         """Execute the client's messages, until cancelled."""
         while True:
             await self._has_waiting.wait()
-            plain = self._execution.take_together(islice(self._waiting, _MOST_TOGETHER))
-            some = plain or [self._waiting[0]]
-            self._taken = len(some)
-            if plain:
-                answers = await self._execution.execute(some)
-            elif some[0].type in QUERIES:
+            together = self._execution.take_together(islice(self._waiting, _MOST_TOGETHER))
+            self._taken = len(together) or 1
+            if together:
+                await self._execution.execute(together)
+            elif self._waiting[0].type in QUERIES:
                 is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
-                answers = await self._queries.answer(some[0], is_behind=not is_reading)
+                for answer in await self._queries.answer(self._waiting[0], is_behind=not is_reading):
+                    self._feed.send(answer)
             else:
-                answers = await self._execution.look_and_execute(some[0])
+                await self._execution.look_and_execute(self._waiting[0])
             was_busy = self.is_busy
-            for _ in some:
+            for _ in range(self._taken):
                 self._waiting.popleft()
             self._executing = 0
-            for answer in answers:
-                self._send(answer)
             if not self._waiting:
                 self._has_waiting.clear()
             if was_busy:
@@ -342,7 +269,3 @@ class FixTrader:
             raise SessionLostError
         self._note_stored(numbers, numbering)
         return answer
-
-    def _send(self, answer: OutgoingMessage) -> None:
-        self.session.send(answer.kind, answer.body, time.time_ns(), is_kept=True)
-        self._on_change()
