@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
+from types import SimpleNamespace
 
-import grpc
 import pytest
 from engine_nodes import leads, until
 
 from matchengine.errors import NotLeaderError
+from matchengine.grpc_endpoints import service_channel
 from matchengine.runtime import clock_watch
 from matchengine.service.cluster import PeerService
+from matchengine.service.metrics import MetricsPage
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerServicer
 
 DAY_NS = 86_400 * 10**9
 ENGINES = ["matchengine", pytest.param("hashicorp", marks=pytest.mark.long)]
@@ -51,7 +56,15 @@ def test_a_leader_whose_clock_jumps_gives_way_without_a_stamp(play, engine, name
         leader = await new_leader(others)
         await leader.propose(b"after")
         assert (leader.machine.commands, days_off(leader)) == ([b"before", b"after"], [0, 0])
-        assert round(a.clock.offset_ns / DAY_NS) == days
+        async with service_channel(a.config.address) as channel:
+            status = await ClusterStub(channel).Status(StatusRequest())
+        assert round(status.clock_offset_ms / 86_400_000) == days
+        (line,) = re.findall(rb"(?m)^matchengine_clock_offset_seconds (.*)", await MetricsPage(a).make())
+        assert round(float(line) / 86_400) == days
+        set_clock(a, 0)
+        await leader.transfer_leadership("a")
+        await leads(a)
+        await a.propose(b"set again")
 
     play(scenario, engine)
     assert f"the clock of node a is 86,400.0 s {'ahead of' if days > 0 else 'behind'}" in caplog.text
@@ -94,10 +107,7 @@ def test_a_single_voter_goes_on_in_order_and_with_the_time_that_it_has_checked(p
 
 
 def test_voters_that_cannot_tell_their_time_do_not_stop_a_leader(play, monkeypatch):
-    async def unknown(_self, _request, context):
-        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
-
-    monkeypatch.setattr(PeerService, "ReadClock", unknown)
+    monkeypatch.setattr(PeerService, "ReadClock", PeerServicer.ReadClock)  # UNIMPLEMENTED
 
     async def scenario(nodes):
         a, b, _ = await cluster(nodes, "abc")
@@ -126,5 +136,21 @@ def test_a_voter_that_hangs_does_not_delay_a_new_leader(play, monkeypatch):
         await leads(b)
         await b.propose(b"after")
         assert days_off(b) == [0]
+
+    play(scenario, "matchengine")
+
+
+def both_clocks_later(by_ns):
+    return SimpleNamespace(time_ns=lambda: time.time_ns() + by_ns, monotonic_ns=lambda: time.monotonic_ns() + by_ns)
+
+
+def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_across_a_pause(play, monkeypatch):
+    async def scenario(nodes):
+        a, b = await cluster(nodes, "ab")
+        await b.stop()
+        for seconds, is_confirmed in ((10, True), (20, True), (1000, False)):
+            monkeypatch.setattr(clock_watch, "time", both_clocks_later(seconds * 10**9))
+            await a.clock._compare(is_urgent=False)
+            assert bool(a.now_ns()) is is_confirmed
 
     play(scenario, "matchengine")

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from matchengine.replica.clock_comparison import Reading, compare_clocks, is_wrong
+from matchengine.replica.clock_comparison import ClockReading, compare_clocks, is_wrong
 
 SECOND, DAY = 10**9, 86_400 * 10**9
 #: A voter that answers and cannot tell its time, and one that does not answer.
@@ -16,7 +16,7 @@ OLD, DEAD = "old", "dead"
 def seen_by(own, clocks, voters=None, log=-60 * SECOND):
     """The comparison of one node; clocks and the log are given by their distance from the right time."""
     answers = {
-        name: None if clock == OLD else Reading(clock, 0, 0)
+        name: None if clock == OLD else ClockReading(clock, 0, 0)
         for name, clock in clocks.items()
         if name != own and clock != DEAD
     }
@@ -79,4 +79,4 @@ def test_a_majority_that_answers_always_has_a_voter_that_may_stamp_and_knows_it(
 
 @pytest.mark.parametrize(("own", "base"), [(-9, -5), (-5, -5), (0, 0), (3, 3), (9, 3)])
 def test_the_time_that_an_answer_took_counts_for_the_clock(own, base):
-    assert Reading(13 * SECOND, 10 * SECOND, 18 * SECOND).base_near(own * SECOND) == base * SECOND
+    assert ClockReading(13 * SECOND, 10 * SECOND, 18 * SECOND).base_near(own * SECOND) == base * SECOND

@@ -103,7 +103,7 @@ def test_a_client_is_logged_out_when_either_certificate_expires(certificates, li
 
     def expire(_client):
         """As soon as the client is logged on."""
-        monkeypatch.setattr(expiry.Expiry, "has_passed", property(lambda each: str(each.holder) == holder))
+        monkeypatch.setattr(expiry.CertificateExpiry, "has_passed", property(lambda each: str(each.holder) == holder))
         monkeypatch.setattr(gateway, "changed", lambda _: None)
         (link,) = gateway.links
         link.tick(tls.expired())

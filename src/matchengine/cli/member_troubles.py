@@ -7,7 +7,7 @@ from typing import Final
 from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage
 from matchengine.client.server_role import MemberRole
 from matchengine.replica.clock_comparison import is_wrong, offset_text
-from matchengine.security.expiry import Expiry
+from matchengine.security.expiry import CertificateExpiry
 from matchengine.security.identity import AccessRole, Identity
 
 #: Where ``ops/alerts.yml`` has limits as well, they are the same.
@@ -51,8 +51,8 @@ def _troubles(node: MemberStatus) -> list[str]:
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
     if node.certificate_ends_at:
-        own = Expiry(Identity(AccessRole.NODE, node.id), node.certificate_ends_at)
-        texts += (str(expiry) for expiry in (Expiry(None, node.authority_ends_at), own) if expiry.is_near)
+        own = CertificateExpiry(Identity(AccessRole.NODE, node.id), node.certificate_ends_at)
+        texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
     return texts
 
 

@@ -13,7 +13,7 @@ import grpc
 from matchengine.cluster_calls import for_cluster
 from matchengine.grpc_endpoints import service_channel
 from matchengine.security.contexts import client_context
-from matchengine.security.expiry import Expiry
+from matchengine.security.expiry import CertificateExpiry
 from matchengine.security.folder import TlsFolder, current
 from matchengine.security.identity import session_name
 from matchengine.security.probe import explain_silence
@@ -85,7 +85,7 @@ class Channels:
         """The name under which nodes know a session, from the name that this client gives."""
         return session_name("" if self._tls is None else str(self._tls.current.identity), given)
 
-    def expired(self) -> Expiry | None:
+    def expired(self) -> CertificateExpiry | None:
         """The client's certificate or its authority, if that has expired."""
         return None if self._tls is None else self._tls.expired()
 

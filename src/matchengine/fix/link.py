@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from matchengine.fix.codec import Message
     from matchengine.fix.fix_client import FixClient
     from matchengine.fix.fix_session import FixSession
-    from matchengine.security.expiry import Expiry
+    from matchengine.security.expiry import CertificateExpiry
 
 logger = logging.getLogger(__name__)
 
@@ -63,7 +63,7 @@ class FixLink(asyncio.Protocol):
         self._transport: asyncio.Transport
         #: The name in the client's certificate if that is a trader's, or "".
         self.trader = ""
-        self._expiry: Expiry | None = None
+        self._expiry: CertificateExpiry | None = None
         self._is_paused = False
         self._is_logging_on = False
         #: When the connection began to end, or 0.
@@ -148,7 +148,7 @@ class FixLink(asyncio.Protocol):
         self._connection.refuse(reason)
         self._go_on()
 
-    def tick(self, expired: Expiry | None = None) -> None:
+    def tick(self, expired: CertificateExpiry | None = None) -> None:
         """Do what is due; ``expired`` is the certificate of the gateway, if it has."""
         now = time.time_ns()
         if self._closed and now - self._closed >= _CLOSING:

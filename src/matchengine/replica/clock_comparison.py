@@ -20,7 +20,7 @@ from matchengine.raft.types import ServerId
 MAX_OFFSET_NS: Final = 1_000_000_000
 
 
-class Reading(msgspec.Struct, frozen=True):
+class ClockReading(msgspec.Struct, frozen=True):
     """A voter told ``time_ns`` between ``asked_ns`` and ``answered_ns`` of the steady clock."""
 
     time_ns: int
@@ -45,7 +45,7 @@ def compare_clocks(
     own_id: ServerId,
     own_base_ns: int,
     voters: Sequence[ServerId],
-    answers: Mapping[ServerId, Reading | None],
+    answers: Mapping[ServerId, ClockReading | None],
     log_base_ns: int,
 ) -> Comparison | None:
     """The cluster's time is the median of the voters' clocks; None unless a majority of the voters has answered.

@@ -22,7 +22,7 @@ from matchengine.engine import Done, EngineStatus, Failure
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
 from matchengine.grpc_endpoints import peer_channel
 from matchengine.raft.types import Server, ServerId
-from matchengine.replica.clock_comparison import Comparison, Reading, compare_clocks, is_wrong, offset_text
+from matchengine.replica.clock_comparison import ClockReading, Comparison, compare_clocks, is_wrong, offset_text
 from matchengine.runtime.looks import next_look
 from matchengine.security.folder import TlsFolder
 from matchengine.sessions import SessionMachine
@@ -80,7 +80,7 @@ class ClockWatch:
         return time.time_ns()
 
     def stamp_ns(self) -> int:
-        """The time for an entry; 0, which is no stamp, unless the clock is confirmed."""
+        """The time for an entry; 0, which stands for none, unless the clock is confirmed."""
         now_ns, steady_ns, found = self.read_ns(), time.monotonic_ns(), self._comparison
         if found is None or steady_ns > self._valid_until_ns or is_wrong(now_ns - steady_ns - found.base_ns):
             return 0
@@ -155,7 +155,7 @@ class ClockWatch:
         except MatchEngineError:
             return
         own_id, voters = self._node.config.id, configuration.voters()
-        answers: dict[ServerId, Reading | None] = {}
+        answers: dict[ServerId, ClockReading | None] = {}
         others = (server for server in configuration.servers if server.id in voters and server.id != own_id)
         asking = [asyncio.create_task(self._ask(server, answers)) for server in others]
         try:
@@ -167,14 +167,14 @@ class ClockWatch:
             for task in asking:
                 task.cancel()
         found, steady_ns = self._judge(voters, answers), time.monotonic_ns()
-        # Silence is no reason to distrust a clock that has run steadily since it was confirmed.
+        # While the voters are silent, a clock that has run steadily since it was confirmed stays so.
         if found is not None or steady_ns <= self._valid_until_ns:
             self._valid_until_ns = steady_ns + _VALID_NS
         if found is not None:
             self._log(self._own_base_ns() - found.base_ns, found.base_ns - (self._comparison or found).base_ns)
             self._comparison = found
 
-    async def _ask(self, server: Server, answers: dict[ServerId, Reading | None]) -> None:
+    async def _ask(self, server: Server, answers: dict[ServerId, ClockReading | None]) -> None:
         async with peer_channel(server.address, _ASK_S, self._node.tls, server.id) as channel:
             asked_ns = time.monotonic_ns()
             try:
@@ -183,9 +183,11 @@ class ClockWatch:
                 if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # an older program, or HashiCorp's own
                     answers[server.id] = None
             else:
-                answers[server.id] = Reading(told.time_ns, asked_ns, time.monotonic_ns())
+                answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
 
-    def _judge(self, voters: tuple[ServerId, ...], answers: Mapping[ServerId, Reading | None]) -> Comparison | None:
+    def _judge(
+        self, voters: tuple[ServerId, ...], answers: Mapping[ServerId, ClockReading | None]
+    ) -> Comparison | None:
         machine = self._node.machine
         log_base_ns = (machine.time if isinstance(machine, SessionMachine) else 0) - time.monotonic_ns()
         return compare_clocks(self._node.config.id, self._own_base_ns(), voters, answers, log_base_ns)

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from matchengine.security.expiry import Expiry, end_in
+from matchengine.security.expiry import CertificateExpiry, end_in
 from matchengine.security.folder import TlsFolder
 from matchengine.security.identity import Identity, parse_identity
 
@@ -21,10 +21,10 @@ def client_context(tls: TlsFolder) -> ssl.SSLContext:
     return tls.current.client_context
 
 
-def expiry_in(certificate: Mapping[str, Any] | None) -> Expiry | None:
+def expiry_in(certificate: Mapping[str, Any] | None) -> CertificateExpiry | None:
     """The end of such a certificate as :func:`identity_in` takes; None without one of ours."""
     identity = identity_in(certificate)
-    return Expiry(identity, end_in(certificate)) if certificate and identity else None
+    return CertificateExpiry(identity, end_in(certificate)) if certificate and identity else None
 
 
 def identity_in(certificate: Mapping[str, Any] | None) -> Identity | None:

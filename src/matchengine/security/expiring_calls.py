@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias
 import grpc
 
 from matchengine.failures import FailureReason, failure_metadata
-from matchengine.security.expiry import Expiry, end_in_pem
+from matchengine.security.expiry import CertificateExpiry, end_in_pem
 from matchengine.security.folder import TlsFolder
 from matchengine.security.identity import Identity
 
@@ -29,11 +29,11 @@ class ExpiringCalls:
     def __init__(self, tls: TlsFolder, *, is_forwarded: bool) -> None:
         self._tls = tls
         self._is_forwarded = is_forwarded
-        self._open: dict[asyncio.Timeout, Expiry] = {}
+        self._open: dict[asyncio.Timeout, CertificateExpiry] = {}
 
     async def serve(self, caller: Identity, context: _Context, work: Callable[[], Awaitable[Any]]) -> Any:
         """The result of ``work()``, unless a certificate expires first."""
-        expiry = Expiry(caller, self._end_of(context))
+        expiry = CertificateExpiry(caller, self._end_of(context))
         if expiry.has_passed:
             await context.abort(grpc.StatusCode.UNAUTHENTICATED, str(expiry), failure_metadata(FailureReason.REFUSED))
         if own := self._tls.expired():

@@ -22,7 +22,7 @@ NOTICE_S: Final = 28 * 86_400
 _VERSION, _SHORT_TIME = 0xA0, 0x17
 
 
-class Expiry(msgspec.Struct, frozen=True):
+class CertificateExpiry(msgspec.Struct, frozen=True):
     """The certificate of ``holder``, or of the authority if that is None, ends ``at`` these seconds since the epoch."""
 
     holder: Identity | None

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from matchengine.security.expiry import Expiry, end_in, remedy
+from matchengine.security.expiry import CertificateExpiry, end_in, remedy
 from matchengine.security.identity import Identity, parse_identity
 from matchengine.user_files import expand_home
 
@@ -52,9 +52,9 @@ class Credentials(msgspec.Struct, frozen=True):
     authority_ends_at: float = math.inf
 
     @property
-    def expiries(self) -> tuple[Expiry, Expiry]:
+    def expiries(self) -> tuple[CertificateExpiry, CertificateExpiry]:
         """Of the authority, whose end a new certificate does not put off, and of the certificate."""
-        return Expiry(None, self.authority_ends_at), Expiry(self.identity, self.ends_at)
+        return CertificateExpiry(None, self.authority_ends_at), CertificateExpiry(self.identity, self.ends_at)
 
 
 class _Verified(NamedTuple):
@@ -88,7 +88,7 @@ class TlsFolder:
             self._announce()
         return self._current
 
-    def expired(self) -> Expiry | None:
+    def expired(self) -> CertificateExpiry | None:
         """What has made the newest files worthless; None while they are good."""
         return next((expiry for expiry in self.current.expiries if expiry.has_passed), None)
 

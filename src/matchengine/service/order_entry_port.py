@@ -17,7 +17,7 @@ from matchengine.errors import BusyError, ForbiddenError, StoppedError
 from matchengine.runtime.connection_limit import most_connections
 from matchengine.runtime.memory_watch import Holder
 from matchengine.security.contexts import expiry_in, identity_in, server_contexts
-from matchengine.security.expiry import Expiry
+from matchengine.security.expiry import CertificateExpiry
 from matchengine.security.floods import Floods
 from matchengine.security.handshakes import Handshakes, host_of_peer
 from matchengine.security.identity import AccessRole, Identity
@@ -153,7 +153,7 @@ class _Client(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.connection = OrderConnection(port.order_entry, self)
         self._name = self.host = ""
-        self.expiry: Expiry | None = None
+        self.expiry: CertificateExpiry | None = None
         self._watch = ConnectionWatch(self.connection, self._loop.time())
 
     # --- asyncio ---------------------------------------------------------------------------
