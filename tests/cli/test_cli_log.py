@@ -10,7 +10,7 @@ import pytest
 from matchengine.cli.entry_text import entry_text
 from matchengine.cli.main import main
 from matchengine.exchange.gateway_sessions import SessionAction, SessionChange, pack_changes
-from matchengine.exchange.grants import pack_grants
+from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.levels import Levels
@@ -62,6 +62,12 @@ TEXTS = {
     command_envelope(SECRET, 3, 2, pack_grants("alice", [(7, 7), (10, 19)], is_grant=False)): (
         "command 3 of a session: accounts 7 10-19 revoked from trader alice"
     ),
+    command_envelope(SECRET, 3, 2, pack_traders([("alice", 1)], batch(CANCEL))): (
+        "command 3 of a session: cancel 17, account 9, for trader alice"
+    ),
+    command_envelope(
+        SECRET, 3, 2, pack_traders([("", 1)], batch(CANCEL))
+    ): "command 3 of a session: cancel 17, account 9",
     compressed_envelope(SessionCommand(SECRET, 5, 4, b"a" * 30)): (
         f"command 5 of a session, compressed: 30 bytes: {'a' * 30}"
     ),

@@ -122,7 +122,8 @@ def _traders_text(command: bytes) -> str:
         shares, orders = unpack_traders(command)
     except ValueError:
         return _raw(command)
-    return f"{_command_text(orders)}, for trader {', '.join(sorted({trader for trader, _ in shares if trader}))}"
+    traders = ", ".join(sorted({trader for trader, _ in shares if trader}))
+    return _command_text(orders) + (f", for trader {traders}" if traders else "")
 
 
 def _grants_text(trader: str, ranges: list[AccountRange], is_grant: bool) -> str:
