@@ -198,9 +198,8 @@ async def _execute_once(node: Any, command: bytes, extensions: bytes) -> Any:
             raise library.RefusedError(f"propose: the cluster refuses the session: {answer.status.name}")
         return answer
 
-    session = (
-        await ask(sessions.open_envelope("propose", _find("matchengine.service.sessions").draw_session_id()))
-    ).value
+    draw_id = _find("matchengine.service.sessions:draw_session_id")
+    session = (await ask(sessions.open_envelope("propose", draw_id()))).value
     try:
         answer = await ask(sessions.command_envelope(session, 1, 0, command), extensions)
     finally:
