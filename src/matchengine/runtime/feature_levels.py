@@ -221,7 +221,9 @@ class FeatureLevels:
         if self._beginning is not None:
             await asyncio.wait([self._beginning])  # before it is applied, the levels look like those of an old cluster
         active = self.active
-        if active is None or not self._node.is_leader or change.server_id == self._node.config.id:
+        if active is None or active == Levels() or not self._node.is_leader:
+            return
+        if change.server_id == self._node.config.id:
             return
         answer = await ask_levels(change.address, ASK_S, self._node.tls)
         if answer is None:
