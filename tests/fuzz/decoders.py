@@ -9,6 +9,7 @@ from __future__ import annotations
 import lzma
 import struct
 import tempfile
+import warnings
 from collections.abc import Callable, Iterable
 from hashlib import sha256
 from pathlib import Path
@@ -622,7 +623,8 @@ def _recording(load: Callable[[Path], bytes], *names: str) -> Callable[[bytes], 
         with tempfile.TemporaryDirectory() as folder:
             for name, content in zip(names, data.split(b"\0", len(names) - 1), strict=False):
                 (Path(folder) / name).write_bytes(content)
-            some = load(Path(folder))[: 100 * layout.COMMAND.size]
+            with warnings.catch_warnings(action="ignore", category=UserWarning):  # of columns that are not known
+                some = load(Path(folder))[: 100 * layout.COMMAND.size]
         batch = layout.BATCH_HEADER.pack(1, 1, 0, len(some) // layout.COMMAND.size) + some
         _read_answer(_engine().execute(batch, 3))
 
