@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
 from fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.client.exchange import BUY, SELL
@@ -185,12 +186,16 @@ async def test_a_request_about_another_order_is_rejected(desk):
         for fields in ({55: "ACME"}, {54: 2}, {37: 999}):
             at.send("F", "c", {41: "x", **fields})
         at.send("G", "y", {41: "x", 37: 999})
+        at.send("D", "stays")
+        at.send("F", "stays", {41: "x"})
         at.send("F", "c", {41: "x", 37: 1})
-        assert (await at.hear(6, (39, 58)))[1:] == [
+        assert (await at.hear(8, (39, 58)))[1:] == [
             "9: 0 Symbol(55) ACME is not the order's XYZ",
             "9: 0 Side(54) 2 is not the order's 1",
             "9: 0 OrderID(37) 999 is not the order's 1",
             "9: 0 OrderID(37) 999 is not the order's 1",
+            "0",
+            "9: 0 DUPLICATE_CL_ORD_ID",
             "4",
         ]
 
@@ -224,29 +229,55 @@ async def test_small_numbers_have_no_exponent(desk):
         assert (await at.hear(3, (38, 6)))[2] == "0.00000090 0.0000000000015"
 
 
-async def test_reports_behind_a_gap_are_not_left_out(desk, exchange_node, monkeypatch):
+@pytest.mark.parametrize(
+    ("is_forgotten", "told"),
+    [
+        (False, ["0 0 trades 10 0 10", "F 2 trades 10 10 0", "I 0 rests 10 0 10"]),
+        (True, ["I 0 rests 10 0 10", "j: trades"]),
+    ],
+)
+async def test_an_order_right_after_a_gap_is_answered(desk, exchange_node, monkeypatch, is_forgotten, told):
     """The node has forgotten what the client has not confirmed, and the gateway learns that after the next order."""
+
+    def forget():
+        exchange_node.machine.inner.restore(list(exchange_node.machine.inner.snapshot()))
+
+    async def late(*arguments):
+        await has_traded.wait()
+        async for batch in batches(*arguments):
+            yield batch
+
+    batches, has_traded = SharedReports.batches, asyncio.Event()
     async with desk() as at:
         at.send("D", "rests", {44: 40})
         await at.hear(1)
         at.alice.disconnect()
-        exchange = exchange_node.machine.inner
         await at.sell(10)
-        exchange.restore(list(exchange.snapshot()))
-        batches, has_traded = SharedReports.batches, asyncio.Event()
-
-        async def late(*arguments):
-            await has_traded.wait()
-            async for batch in batches(*arguments):
-                yield batch
-
+        forget()
         monkeypatch.setattr(SharedReports, "batches", late)
         await log_on(at.alice, RESET)
         at.send("D", "trades")
         while (await at.reader.order(cl_ord_id="trades")).ord_status != "2":
             pass
+        if is_forgotten:
+            forget()
         has_traded.set()
-        assert await at.hear(3) == ["0 0 trades 10 0 10", "F 2 trades 10 10 0", "I 0 rests 10 0 10"]
+        assert await at.hear(len(told), (*STATE, 379)) == told
+
+
+async def test_a_request_whose_rejection_may_be_lost_is_rejected_again(desk):
+    async with desk() as at:
+        at.send("D", "x")
+        at.send("G", "y", {41: "x", 44: "0.5"})
+        await at.hear(2)
+        # Another gateway has had the session meanwhile.
+        claim = pb.GatewaySessionChange(action=pb.SESSION_ACTION_CLAIM, session={"name": "MATCHENGINE/ALICE"})
+        await at.exchange.change_gateway_sessions([claim])
+        await log_on(at.alice)
+        # The report of the order comes again, unless the client has confirmed it.
+        while not (told := await at.hear(1, (*STATE, 58)))[0].startswith("9"):
+            assert told == ["0 0 x 10 0 10"]
+        assert told == ["9: 0 y x the request was not executed"]
 
 
 # --- what stock clients send -------------------------------------------------------------------
@@ -254,7 +285,20 @@ async def test_reports_behind_a_gap_are_not_left_out(desk, exchange_node, monkey
 
 async def test_fields_that_do_not_change_an_order_are_ignored(desk):
     parties = [(453, 2), (448, "a"), (452, 1), (802, 2), (523, "x"), (803, 1), (523, "y"), (803, 2), (448, "b")]
-    idle = {77: "O", 152: 0, 200: 202712, 376: "c", 460: 5, 526: "s", 529: "1 2", 18: "1 E", 423: 2, 99: 0, 110: "0.0"}
+    idle = {
+        336: "X",
+        77: "O",
+        152: 0,
+        200: 202712,
+        376: "c",
+        460: 5,
+        526: "s",
+        529: "1 2",
+        18: "1 E",
+        423: 2,
+        99: 0,
+        110: "0.0",
+    }
     async with desk() as at:
         at.send("D", "fields", idle | {60: "20270101-00:00:00.123456789012", 38: "10.", 44: "050"})
         at.send("D", "groups", {}, *parties, (386, 1), (336, "DAY"), (454, 2), (455, "A"), (455, "B"))

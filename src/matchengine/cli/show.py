@@ -27,7 +27,7 @@ _EXEC_TYPES: Final = {
     "F": "trade",
     "L": "triggered",
 }
-_ORD_STATUSES: Final = {"2": "filled", "4": "canceled", "5": "replaced", "8": "rejected", "C": "expired"}
+_ORD_STATUSES: Final = {"2": "filled", "4": "canceled", "8": "rejected", "C": "expired"}
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: "", pb.SIDE_BUY: "buy ", pb.SIDE_SELL: "sell "}
 #: Width of a table that is written to a file or a pipe.
 _WIDE: Final = 160

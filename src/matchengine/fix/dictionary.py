@@ -161,8 +161,8 @@ class Dictionary:
             return problem
         values = message.values
         for count, group in layout.groups.items():
-            if int(values.get(count, 0)) != len(message.all(group.first)):
-                return Problem(WRONG_COUNT if count in values else MISSING, count)
+            if count in values and int(values[count]) != len(message.all(group.first)):
+                return Problem(WRONG_COUNT, count)
         for tag in (*_REQUIRED_HEADER, *layout.required):
             if tag not in values:
                 return Problem(MISSING, tag)

@@ -19,7 +19,7 @@ from matchengine.exchange.client_ids import number_of
 from matchengine.fix import reports
 from matchengine.fix.codec import Message
 from matchengine.fix.fix_session import BUSINESS_REJECT, SECOND, business_reject
-from matchengine.fix.order_terms import check_terms, terms_of, told_terms
+from matchengine.fix.order_terms import FixTerms, check_terms, terms_of, told_terms
 from matchengine.fix.orders import command_of, plain_request
 from matchengine.fix.pending_requests import FIRST_REPORTS, Request
 from matchengine.fix.report_feed import ReportFeed
@@ -81,14 +81,22 @@ class MessageExecutor:
             command = command_of(plain, self._settings, make)
         except ValueError as error:
             return Request(message, reason=str(error))
+        name = message.values[11]
+        # The report of the cancellation would have the ClOrdID of an order that stays open.
+        if message.type == "F" and name != message.values[41] and self._namesakes(name) and not message.is_known:
+            return Request(message, reason=reports.DUPLICATE)
         return Request(message, terms_of(plain) if message.type in FIRST_REPORTS else {}, command)
+
+    def _namesakes(self, name: str) -> list[FixTerms]:
+        """The terms of the open order with a ClOrdID, and of those that are about to get it."""
+        orders = (self._feed.orders.by_name.get(name), *self._feed.pending.naming(name))
+        return [order.terms for order in orders if order is not None]
 
     def _fits_known_order(self, request: Request) -> bool:
         """Whether a request is a new order, or repeats the terms of one that the session knows; it gets them all."""
         if request.message.type == "D":
             return True
-        name = request.message.values[41]
-        known = [each.terms for each in (self._feed.orders.by_name.get(name), *self._feed.pending.naming(name)) if each]
+        known = self._namesakes(request.message.values[41])
         # Of two, only the exchange knows which one has the name.
         if len(known) != 1 or not request.terms.items() <= known[0].items():
             return False
@@ -155,13 +163,16 @@ class MessageExecutor:
         if not self._fits_known_order(request):
             name = request.message.get(41)
             order = await self._order(name)
-            if order.found and order.cl_ord_id == number_of(name):
+            if _is_open_as(order, name):
                 await self._feed.catch_up()
                 known = self._feed.orders.find(order.order_id)
                 try:
                     check_terms(request.terms, known.terms if known else {}, order)
                 except ValueError as error:
                     request.reason = str(error)
+                if known is not None and not request.reason:
+                    # The next request that writes them in this way needs no look.
+                    known.terms |= request.terms
             else:
                 request.reason = reports.UNKNOWN_ORDER
         if not request.reason:
@@ -177,10 +188,15 @@ class MessageExecutor:
             return
         exec_type, tag = FIRST_REPORTS[message.type]
         # The report of a cancellation does not name the request if another gateway has executed that.
-        if message.type == "F" or (exec_type, message.get(tag)) not in self._feed.heard:
-            order = await self._order(message.get(tag))
-            if message.type == "G" and not order.order_id:
-                order = await self._order(message.get(41))
+        if message.type != "F" and (exec_type, message.get(tag)) in self._feed.heard:
+            return
+        order = await self._order(message.get(tag))
+        if message.type == "G" and not order.order_id:
+            order = await self._order(message.get(41))
+        if message.type != "D" and _is_open_as(order, message.get(41)):
+            # A status with the ClOrdID of the request would pass for its success.
+            await self.execute([Request(message, reason="the request was not executed")])
+        else:
             await self._tell_status(message, order)
 
     async def _execute_once(self, request: Request) -> None:
@@ -232,6 +248,11 @@ class MessageExecutor:
         if is_told or (known.status, known.leaves, known.traded) == (order.status, order.leaves, order.traded):
             order = known
         return msgspec.structs.replace(order, terms=known.terms | told_terms(read))
+
+
+def _is_open_as(order: pb.OrderResponse, name: str) -> bool:
+    """Whether an order is open, and was not found by a ClOrdID that it had before."""
+    return order.found and order.cl_ord_id == number_of(name)
 
 
 def _is_repeated(message: Message) -> bool:

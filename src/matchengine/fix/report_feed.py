@@ -20,10 +20,9 @@ from matchengine.fix import reports
 from matchengine.fix.client_connection import ClientConnection
 from matchengine.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
 from matchengine.fix.order_terms import FixTerms
-from matchengine.fix.orders import is_zero
 from matchengine.fix.pending_requests import PendingRequests, Request
 from matchengine.fix.reports import OutgoingMessage
-from matchengine.fix.tracked_orders import OrderTracker, lasting_terms, name_of
+from matchengine.fix.tracked_orders import NEW, OrderTracker, lasting_terms, name_of
 from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -128,12 +127,9 @@ class ReportFeed:
         await self.recall()
 
     async def recall(self) -> None:
-        """Learn the open orders, and from the last reports that were sent what they have traded."""
+        """Learn the open orders, and from the last reports that were sent what orders have traded and which ended."""
         found = await self._reader.open_orders()
-        past: list[pb.Report] = []
-        # That is needed only for orders that are still open, or have ended since.
-        if self.position < self._told or not all(is_zero(order.cum_qty) for order in found):
-            _, past = await reports_up_to(self._reader, self.position, _RECALLED, all_reports=True)
+        _, past = await reports_up_to(self._reader, self.position, _RECALLED, all_reports=True)
         self.orders.forget()
         for report in past:
             if report.exec_type != reports.MASS_CANCELED:
@@ -166,7 +162,7 @@ class ReportFeed:
         """The request of this session that the next report answers."""
         kind = report.exec_type
         # Without a target, a cancellation is due to something else: a mass cancellation, or the order itself.
-        if self.position < self._told or not (kind == reports.NEW or report.orig_cl_ord_id):
+        if self.position < self._told or not (kind == NEW or report.orig_cl_ord_id):
             return None
         return self.pending.first(kind, name)
 
@@ -181,18 +177,17 @@ class ReportFeed:
         self, report: AnyReport, name: str, request: Request | None, others: dict[int, FixTerms]
     ) -> str:
         """Track a report, and pack its fields."""
-        names, canceler = name, ""
+        names, canceler, terms = name, "", others.get(report.order_id)
+        if report.orig_cl_ord_id not in (0, report.cl_ord_id):
+            names = f"{name}\x0141={report.orig_text_id or report.orig_cl_ord_id}"
         if request is not None:
             self.pending.remove(request)
-        if request is not None and request.message.type == "F":
-            canceler = request.message.get(11)
-            names = f"{canceler}\x0141={name}"
-        elif report.orig_cl_ord_id not in (0, report.cl_ord_id):
-            names = f"{name}\x0141={report.orig_text_id or report.orig_cl_ord_id}"
-        terms = others.get(report.order_id) if request is None else request.terms
+            if request.message.type == "D":
+                terms = request.terms
+            elif request.message.type == "F":
+                canceler = request.message.get(11)
+                names = f"{canceler}\x0141={name}"
         order = self.orders.update(report, name, terms, canceler)
-        if report.exec_type in reports.ENTRIES:
-            order.entry = report.index, report.command
         return reports.execution_report(report, self.position, order, names, self.account)
 
     def _flush(self, bodies: list[str]) -> None:
@@ -204,8 +199,8 @@ class ReportFeed:
 
     async def _terms_of_others(self, news: Sequence[AnyReport]) -> dict[int, FixTerms]:
         """The terms of new orders that this session has not sent, by their ids, as far as these are still open."""
-        new = (each for each in news if each.exec_type == reports.NEW and each.order_id not in self.orders.open)
-        ids = [each.order_id for each in new if self.pending.first(reports.NEW, name_of(each)) is None]
+        new = (each for each in news if each.exec_type == NEW and each.order_id not in self.orders.open)
+        ids = [each.order_id for each in new if self.pending.first(NEW, name_of(each)) is None]
         found: dict[int, FixTerms] = {}
         if ids:
             async with aclosing(self._reader.order_pages(after=ids[0] - 1)) as pages:

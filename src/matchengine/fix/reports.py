@@ -11,7 +11,7 @@ from matchengine.fix.codec import Message, pack
 from matchengine.fix.order_terms import NO_ORDER
 from matchengine.fix.orders import FIXED, PEGS
 from matchengine.fix.times import format_time
-from matchengine.fix.tracked_orders import REJECTED, TrackedOrder
+from matchengine.fix.tracked_orders import REJECTED, TRIGGERED, TrackedOrder
 from matchengine.typed_records import AnyReport
 
 Body: TypeAlias = list[tuple[int, str | int]]
@@ -23,17 +23,11 @@ _MASS_CANCEL_REPORT: Final = "r"
 #: exec_type of a report that is not about one order.
 MASS_CANCELED: Final = "r"
 #: ExecType (150).
-NEW: Final = "0"
-REPLACED: Final = "5"
 _RESTATED: Final = "D"
 _TRADE: Final = "F"
 _STATUS: Final = "I"
-#: The exchange's code for a stop order that becomes active, which FIX 4.4 does not have.
-_TRIGGERED: Final = "L"
-#: By these an order comes to the book, and takes what it meets there.
-ENTRIES: Final = frozenset({NEW, REPLACED, _TRIGGERED})
 #: ExecRestatementReason (378) of restated and of triggered orders: market option, other.
-_RESTATEMENTS: Final = {_RESTATED: 8, _TRIGGERED: 99}
+_RESTATEMENTS: Final = {_RESTATED: 8, TRIGGERED: 99}
 
 #: Reasons of the exchange.
 DUPLICATE: Final = "DUPLICATE_CL_ORD_ID"

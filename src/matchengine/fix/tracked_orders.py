@@ -16,6 +16,12 @@ from matchengine.fix.orders import is_zero
 from matchengine.typed_records import AnyReport
 from matchengine.v1 import exchange_pb2 as pb
 
+#: ExecType (150).
+NEW: Final = "0"
+#: The exchange's code for a stop order that becomes active, which FIX 4.4 does not have.
+TRIGGERED: Final = "L"
+#: When it is new, replaced or triggered, an order comes to the book and takes what it meets there.
+_ENTRIES: Final = frozenset({NEW, "5", TRIGGERED})
 #: OrdStatus (39).  An order that is not known counts as rejected.
 _FILLED: Final = "2"
 REJECTED: Final = "8"
@@ -124,15 +130,17 @@ class OrderTracker:
     def update(self, report: AnyReport, name: str, terms: FixTerms | None = None, canceler: str = "") -> TrackedOrder:
         """The order after the next report, in which it has ``name``.
 
-        It gets ``terms``, if there are any.  ``canceler`` is the ClOrdID of the request that has cancelled it.
+        A new order gets ``terms``.  ``canceler`` is the ClOrdID of the request that has cancelled it.
         """
         order_id = report.order_id
         order = self.open.get(order_id)
         if order is None:
             identity = {37: str(order_id), 55: report.symbol, 54: str(report.side)}
             order = self.open[order_id] = TrackedOrder(order_id, name, identity)
-        if terms:
+        if report.exec_type == NEW and terms:
             order.terms |= terms
+        if report.exec_type in _ENTRIES:
+            order.entry = report.index, report.command
         order.move_to(report.ord_status, report.price, report.leaves_qty, report.cum_qty)
         if report.last_qty:
             order.count(report.last_px, report.last_qty)
