@@ -157,7 +157,7 @@ class ClockWatch:
         own_id, voters = self._node.config.id, configuration.voters()
         answers: dict[ServerId, ClockReading | None] = {}
         others = (server for server in configuration.servers if server.id in voters and server.id != own_id)
-        asking = [asyncio.create_task(self._ask(server, answers)) for server in others]
+        asking = [asyncio.create_task(self._ask(server, answers, is_urgent)) for server in others]
         try:
             for answered in asyncio.as_completed(asking):
                 await answered
@@ -174,13 +174,16 @@ class ClockWatch:
             self._log(self._own_base_ns() - found.base_ns, found.base_ns - (self._comparison or found).base_ns)
             self._comparison = found
 
-    async def _ask(self, server: Server, answers: dict[ServerId, ClockReading | None]) -> None:
+    async def _ask(self, server: Server, answers: dict[ServerId, ClockReading | None], is_urgent: bool) -> None:
         async with peer_channel(server.address, _ASK_S, self._node.tls, server.id) as channel:
             asked_ns = time.monotonic_ns()
             try:
                 told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
             except grpc.aio.AioRpcError as error:
-                if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # an older program, or HashiCorp's own
+                is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or one of HashiCorp's own
+                # Having led all this time, the node has a majority: HashiCorp Raft votes also for a node that hangs.
+                hangs = error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and is_urgent and self._node.is_leader
+                if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
                     answers[server.id] = None
             else:
                 answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
