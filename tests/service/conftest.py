@@ -197,6 +197,7 @@ class ServedNode(RaftNode):
         self.read_indexes = 0
         self.served_at = ""
         self._was_started = self._running = True
+        self.clock.stamp_ns = self.clock.read_ns  # only a real start compares clocks
         self.lead(True)
 
     @property
@@ -228,7 +229,6 @@ class ServedNode(RaftNode):
 @pytest.fixture(autouse=True)
 def _engine_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(raft_node, "make_engine", lambda config, _machine, node, _tls: ServedEngine(config, node))
-    monkeypatch.setattr(raft_node.ClockWatch, "must_wait", False)  # these nodes are never started
 
 
 @pytest.fixture
