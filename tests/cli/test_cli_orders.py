@@ -24,7 +24,7 @@ def sent(monkeypatch):
         pass
 
     async def find(_reader, **_ids):
-        return pb.OrderResponse(found=True, symbol="ACME")
+        return pb.OrderResponse(found=True, symbol="ACME", cl_ord_id=1)
 
     monkeypatch.setattr(ExchangeReader, "order", find)
     monkeypatch.setattr(ExchangeClient, "send", take)
