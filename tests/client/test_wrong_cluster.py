@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+from unittest.mock import AsyncMock
 
+import msgspec
 import pytest
 
 from matchengine import BUY, ClusterIdentity, ExchangeClient, ExchangeReader, NoLeaderError, WrongClusterError
@@ -13,6 +15,7 @@ from matchengine.cli.loop import run
 from matchengine.client import cluster_check, waiting
 from matchengine.cluster.processes import free_addresses
 from matchengine.config import NodeConfig
+from matchengine.errors import RefusedError
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.levels import Levels
 from matchengine.runtime import raft_node
@@ -136,6 +139,47 @@ def test_a_reader_learns_the_identity_that_an_upgrade_gives(play, monkeypatch, w
                 assert (cluster.id, cluster.has_answered) == (node.cluster_id, True)
                 await node.feature_levels.upgrade(None)
         assert cluster.id
+
+    play(scenario)
+
+
+def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_with(play, monkeypatch):
+    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
+    monkeypatch.setattr(cluster_check, "_OTHERS_S", 60)
+
+    async def scenario(found):
+        own, other, cluster = await found(feature_level=Levels(3, 6)), await found(), ClusterIdentity()
+        status = own.status
+
+        async def with_an_entry_under_way():
+            now = await status()
+            return msgspec.structs.replace(now, last_index=now.last_index + 1)
+
+        own.status = with_an_entry_under_way
+        both = [own.config.address, other.config.address]
+        async with ExchangeClient(own.config.address, cluster=cluster) as client:
+            for addresses in (both, both[::-1]):
+                for kept in (ClusterIdentity(), cluster):
+                    async with ExchangeReader(addresses, cluster=kept) as reader:
+                        await reader.depth("ACME")
+                    assert kept.id == ""
+            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
+        assert (await bids(own), await bids(other)) == (["10"], [])
+
+    play(scenario)
+
+
+def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_calls(play, monkeypatch):
+    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 3600)
+
+    async def scenario(found):
+        node = await found(feature_level=Levels(3, 6))
+        async with ExchangeReader(node.config.address) as reader:
+            await reader.depth("ACME")
+            monkeypatch.setattr(cluster_check, "status_at", status_at := AsyncMock(return_value=None))
+            with pytest.raises(RefusedError):
+                await reader.depth("NONE")
+            status_at.assert_not_called()
 
     play(scenario)
 

@@ -46,20 +46,28 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
     """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
     cluster = channels.cluster
     cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
-    found = {} if cluster.id else await _clusters_at(addresses, channels)
+    found = {} if cluster.id else await _statuses_at(addresses, channels)
     # Another client with the same ClusterIdentity may have learned it meanwhile.
-    own = cluster.id or next(filter(None, found.values()), "")
-    for address, other in found.items():
-        if other not in (None, own):
+    own = cluster.id or next((status.cluster_id for status in found.values() if status.cluster_id), "")
+    for address, status in found.items():
+        if (other := cluster_of(status)) not in (None, own):
             raise WrongClusterError(address, own, other or "")
-    cluster.id = own
+    # A busy leader, or a member of the cluster that was met without an identity, may lack this one because it is a
+    # stranger's.  To take it would send every later call there.
+    lacking = [status for status in found.values() if status.last_index and not status.cluster_id]
+    if not any(cluster.has_answered or is_leader(status) for status in lacking):
+        cluster.id = own
     cluster.has_answered |= bool(own or found)
 
 
-async def notice_upgrade(address: str, channels: Channels) -> None:
+async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:
     """After an answer from ``address``: learn an identity that the cluster has got since the client met it."""
-    if not channels.cluster.id and time.monotonic() >= channels.cluster.ask_again_s:
-        await learn_cluster([address], channels)
+    cluster = channels.cluster
+    if not cluster.id and time.monotonic() >= cluster.ask_again_s:
+        cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
+        # The others are asked only then, because one that is off would delay the reader each time.
+        if (status := await status_at(address, channels)) is not None and status.cluster_id:
+            await learn_cluster([*addresses, address], channels)
 
 
 async def is_usable(address: str, status: StatusResponse, addresses: Sequence[str], channels: Channels) -> bool:
@@ -84,16 +92,16 @@ async def confirm_cluster(address: str, addresses: Sequence[str], channels: Chan
 
 async def require_cluster(addresses: Sequence[str], channels: Channels) -> None:
     """Raise WrongClusterError if one of ``addresses`` answers for another cluster, and none for the client's."""
-    own, found = channels.cluster.id, await _clusters_at(addresses, channels)
-    if own not in found.values():
-        for address, other in found.items():
-            if other is not None:
+    own, found = channels.cluster.id, await _statuses_at(addresses, channels)
+    if own not in map(cluster_of, found.values()):
+        for address, status in found.items():
+            if (other := cluster_of(status)) is not None:
                 raise WrongClusterError(address, own, other)
 
 
-async def _clusters_at(addresses: Sequence[str], channels: Channels) -> dict[str, str | None]:
-    """:func:`cluster_of` each node that answers, in their order; ends early when one is of the client's cluster."""
-    own, found = channels.cluster.id, dict[str, str | None]()
+async def _statuses_at(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
+    """The status of each node that answers, in their order; ends early when one is of the client's cluster."""
+    own, found = channels.cluster.id, dict[str, StatusResponse]()
     loop = asyncio.get_running_loop()
     enough = asyncio.Event()
     silent = set(addresses)
@@ -102,8 +110,8 @@ async def _clusters_at(addresses: Sequence[str], channels: Channels) -> dict[str
         status = await status_at(address, channels)
         silent.remove(address)
         if status is not None:
-            found[address] = cluster_of(status)
-        if not silent or (own and found.get(address) == own):
+            found[address] = status
+        if not silent or (own and status is not None and status.cluster_id == own):
             enough.set()
         elif not own and status is not None:
             loop.call_later(_OTHERS_S, enough.set)

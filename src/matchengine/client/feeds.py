@@ -92,7 +92,7 @@ class FeedNodes:
                         silent_since = loop.time()
                         if leader() not in ("", followed):
                             break
-                        await notice_upgrade(address, self._channels)
+                        await notice_upgrade(address, self._addresses, self._channels)
                         response = await _next(call, leader, followed)
                 except (TimeoutError, grpc.aio.AioRpcError) as error:
                     if isinstance(error, grpc.aio.AioRpcError):

@@ -139,7 +139,7 @@ async def read_any(
             else:
                 if not channels.cluster.has_answered:
                     await learn_cluster(addresses, channels)
-                await notice_upgrade(address, channels)
+                await notice_upgrade(address, addresses, channels)
                 return result
             if attempt % len(addresses) == 0:
                 await pause()
@@ -148,7 +148,8 @@ async def read_any(
 async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str], channels: Channels) -> None:
     """Return if a read that has failed may be tried at another node; otherwise RefusedError or WrongClusterError."""
     if not may_retry(error):
-        await learn_cluster(addresses, channels)  # another cluster refuses what the right one would answer
+        if not channels.cluster.has_answered:
+            await learn_cluster(addresses, channels)  # another cluster refuses what the right one would answer
         raise refusal(error) from error
     if read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER:
         await require_cluster(addresses, channels)
