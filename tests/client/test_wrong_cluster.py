@@ -18,6 +18,7 @@ from matchengine.config import NodeConfig
 from matchengine.errors import RefusedError
 from matchengine.exchange_machine import RecordedExchange
 from matchengine.levels import Levels
+from matchengine.raft.types import Server
 from matchengine.runtime import raft_node
 from matchengine.runtime.raft_node import RaftNode
 from matchengine.service import exchange_services, serve
@@ -180,6 +181,15 @@ def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_calls(pla
             with pytest.raises(RefusedError):
                 await reader.depth("NONE")
             status_at.assert_not_called()
+
+    play(scenario)
+
+
+def test_an_upgrade_does_not_take_a_namesake_in_another_cluster_for_a_member(play):
+    async def scenario(found):
+        own, other = await found(feature_level=Levels(3, 6)), await found()
+        member = await own.feature_levels._ask_member(Server(id=other.config.id, address=other.config.address))
+        assert member.newest is None
 
     play(scenario)
 

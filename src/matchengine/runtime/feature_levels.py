@@ -199,6 +199,9 @@ class FeatureLevels:
             return MemberLevels(server.id, server.address, None, "did not answer")
         if answer.id not in ("", server.id):
             return MemberLevels(server.id, server.address, None, f"did not answer; node {answer.id} is there")
+        if answer.cluster_id not in ("", self.cluster_id):
+            there = f"a node of cluster {answer.cluster_id} is there"
+            return MemberLevels(server.id, server.address, None, f"did not answer; {there}")
         return MemberLevels(server.id, server.address, answer.newest)
 
     # --- joining ---------------------------------------------------------------------------
