@@ -73,7 +73,9 @@ class Checker:
         values = {tag: str(value) for tag, value in fields}
         self._sent[str(number)] = kind, values
         if kind == "D":
-            self._stop_names[values.get(11)] = values.get(40) in ("3", "4")
+            # Of several orders with one name, any may be the one that is accepted.
+            name = values.get(11)
+            self._stop_names[name] = self._stop_names.get(name, True) and values.get(40) in ("3", "4")
 
     def check(self, message):
         """Raise AssertionError, with the message, if it breaks a rule."""
@@ -113,7 +115,9 @@ class Checker:
             return
         if kind == "0" and self._stop_names.get(report.get(11)) and report.get(97) != "Y":
             self._stops.add(order_id)
-        assert order_id not in self._stops or report.get(99) or report.get(97) or kind == "I", "StopPx is missing"
+        # Another gateway finds a limit order where a stop order was triggered, and none where it has ended.
+        is_other = report.get(97) or kind == "I" or (kind != "0" and report.get(40) == "2")
+        assert order_id not in self._stops or report.get(99) or is_other, "StopPx is missing"
         if kind in ("8", "I"):
             return
         before = self._orders.get(order_id)

@@ -87,6 +87,9 @@ async def test_d_requests_that_do_not_wait_for_each_other_are_answered_in_their_
 
 async def test_d_an_earlier_name_does_not_end_the_order(desk):
     async with desk() as at:
+        # The name is that of an order which has ended, too.
+        at.send("D", "x", {59: 3})
+        await at.hear(2)
         at.send("D", "x")
         at.send("G", "y", {41: "x", 38: 12, 44: 51})
         await at.hear(2)

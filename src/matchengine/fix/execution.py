@@ -21,7 +21,7 @@ from matchengine.fix.codec import Message
 from matchengine.fix.fix_session import BUSINESS_REJECT, SECOND, business_reject
 from matchengine.fix.order_terms import FixTerms, check_terms, terms_of, told_terms
 from matchengine.fix.orders import command_of, plain_request
-from matchengine.fix.pending_requests import FIRST_REPORTS, Request
+from matchengine.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.fix.report_feed import ReportFeed
 from matchengine.fix.reports import OutgoingMessage
 from matchengine.fix.settings import SessionSettings
@@ -55,12 +55,12 @@ class MessageExecutor:
         self._feed = feed
         self._settings = settings
 
-    def take_together(self, waiting: Iterable[Message]) -> list[Request]:
+    def take_together(self, waiting: Iterable[Message]) -> list[FixRequest]:
         """The first messages, as far as they can be executed together; none if the first needs a look at the orders.
 
         Their reports are held from now on, so the caller has to execute what it gets.
         """
-        found: list[Request] = []
+        found: list[FixRequest] = []
         # As parts of one message, the commands share its memory.  Each on its own would allocate several blocks.
         make = pb.SubmitRequest().commands.add
         for message in waiting:
@@ -74,25 +74,25 @@ class MessageExecutor:
             found.append(request)
         return found
 
-    def _read(self, message: Message, make: Callable[..., pb.Command] = pb.Command) -> Request:
+    def _read(self, message: Message, make: Callable[..., pb.Command] = pb.Command) -> FixRequest:
         """The request with its command, or with the reason for which the exchange cannot execute it."""
         try:
             plain = plain_request(message)
             command = command_of(plain, self._settings, make)
         except ValueError as error:
-            return Request(message, reason=str(error))
+            return FixRequest(message, reason=str(error))
         name = message.values[11]
         # The report of the cancellation would have the ClOrdID of an order that stays open.
         if message.type == "F" and name != message.values[41] and self._namesakes(name) and not message.is_known:
-            return Request(message, reason=reports.DUPLICATE)
-        return Request(message, terms_of(plain) if message.type in FIRST_REPORTS else {}, command)
+            return FixRequest(message, reason=reports.DUPLICATE)
+        return FixRequest(message, terms_of(plain) if message.type in FIRST_REPORTS else {}, command)
 
     def _namesakes(self, name: str) -> list[FixTerms]:
         """The terms of the open order with a ClOrdID, and of those that are about to get it."""
         orders = (self._feed.orders.by_name.get(name), *self._feed.pending.naming(name))
         return [order.terms for order in orders if order is not None]
 
-    def _fits_known_order(self, request: Request) -> bool:
+    def _fits_known_order(self, request: FixRequest) -> bool:
         """Whether a request is a new order, or repeats the terms of one that the session knows; it gets them all."""
         if request.message.type == "D":
             return True
@@ -103,7 +103,7 @@ class MessageExecutor:
         request.terms = known[0]
         return True
 
-    async def execute(self, requests: Sequence[Request]) -> None:
+    async def execute(self, requests: Sequence[FixRequest]) -> None:
         """Execute and answer what :meth:`take_together` has found."""
         feed = self._feed
         sent = [request for request in requests if not request.reason]
@@ -120,7 +120,7 @@ class MessageExecutor:
             else:
                 feed.pending.release(request)
 
-    async def _rejection(self, request: Request, *, is_told: bool) -> OutgoingMessage:
+    async def _rejection(self, request: FixRequest, *, is_told: bool) -> OutgoingMessage:
         """If the client ``is_told`` of all before the request, the tracker has the orders as the request met them."""
         message, reason, feed = request.message, request.reason, self._feed
         if message.type == "q":
@@ -152,32 +152,37 @@ class MessageExecutor:
         else:
             await self._execute_alone(request)
 
-    async def _cancel_all(self, request: Request) -> None:
+    async def _cancel_all(self, request: FixRequest) -> None:
         assert request.command is not None
         *_, last = await self._submit([request.command])
         await self._feed.catch_up()
         self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, last.reason))
 
-    async def _execute_alone(self, request: Request) -> None:
+    async def _execute_alone(self, request: FixRequest) -> None:
         """Execute a request, unless the order that it is about has ended or has other terms."""
         if not self._fits_known_order(request):
-            name = request.message.get(41)
-            order = await self._order(name)
-            if _is_open_as(order, name):
-                await self._feed.catch_up()
-                known = self._feed.orders.find(order.order_id)
-                try:
-                    check_terms(request.terms, known.terms if known else {}, order)
-                except ValueError as error:
-                    request.reason = str(error)
-                if known is not None and not request.reason:
-                    # The next request that writes them in this way needs no look.
-                    known.terms |= request.terms
-            else:
-                request.reason = reports.UNKNOWN_ORDER
+            request.reason = await self._fault_of_target(request)
         if not request.reason:
             self._feed.pending.add(request)
         await self.execute([request])
+
+    async def _fault_of_target(self, request: FixRequest) -> str:
+        """Why a request cannot cancel or replace the order that it names, or ``""``."""
+        name, orders = request.message.get(41), self._feed.orders
+        # Most often the order has just been filled, for which a node would have to search its history.
+        if await self._feed.catch_up() and (known := orders.find(name)) and not known.is_open:
+            return reports.UNKNOWN_ORDER
+        order = await self._order(name)
+        if not _is_open_as(order, name):
+            return reports.UNKNOWN_ORDER
+        terms = known.terms if (known := orders.find(order.order_id)) else {}
+        try:
+            check_terms(request.terms, terms, order)
+        except ValueError as error:
+            return str(error)
+        # The next request that writes them in this way needs no look.
+        terms |= request.terms
+        return ""
 
     async def _answer_again(self, message: Message) -> None:
         """Answer a message that was executed before, unless the client gets its report again."""
@@ -195,11 +200,11 @@ class MessageExecutor:
             order = await self._order(message.get(41))
         if message.type != "D" and _is_open_as(order, message.get(41)):
             # A status with the ClOrdID of the request would pass for its success.
-            await self.execute([Request(message, reason="the request was not executed")])
+            await self.execute([FixRequest(message, reason="the request was not executed")])
         else:
             await self._tell_status(message, order)
 
-    async def _execute_once(self, request: Request) -> None:
+    async def _execute_once(self, request: FixRequest) -> None:
         """Execute a request that the exchange does not know; tell how the order is that it knows."""
         message = request.message
         for _ in range(_LOOKS):

@@ -23,7 +23,7 @@ FIRST_REPORTS: Final = {"D": ("0", 11), "F": ("4", 41), "G": ("5", 11)}
 _MOST_PENDING: Final = 10_000
 
 
-class Request(msgspec.Struct, eq=False, gc=False):
+class FixRequest(msgspec.Struct, eq=False, gc=False):
     """A message with its ``command``, or with the ``reason`` against it.  ``terms`` are those of its order."""
 
     message: Message
@@ -43,33 +43,33 @@ class PendingRequests:
     """The requests by their first reports."""
 
     def __init__(self) -> None:
-        self._requests: dict[tuple[str, str], list[Request]] = {}
+        self._requests: dict[tuple[str, str], list[FixRequest]] = {}
         self._has_released = asyncio.Event()
 
-    def __iter__(self) -> Iterator[Request]:
+    def __iter__(self) -> Iterator[FixRequest]:
         return (request for some in self._requests.values() for request in some)
 
-    def add(self, request: Request) -> None:
+    def add(self, request: FixRequest) -> None:
         """Note a request that is about to be executed."""
         self._requests.setdefault(request.first_report, []).append(request)
         if len(self._requests) > _MOST_PENDING:
             del self._requests[next(iter(self._requests))]
 
-    def first(self, exec_type: str, name: str) -> Request | None:
+    def first(self, exec_type: str, name: str) -> FixRequest | None:
         """The request that the next such report answers, unless the exchange rejects it."""
         some = self._requests.get((exec_type, name))
         return some[0] if some else None
 
-    def naming(self, name: str) -> list[Request]:
+    def naming(self, name: str) -> list[FixRequest]:
         """The orders and replacements that give an order this ClOrdID."""
         return [*self._requests.get(("0", name), ()), *self._requests.get(("5", name), ())]
 
-    def release(self, request: Request) -> None:
+    def release(self, request: FixRequest) -> None:
         """Let the reports of a request go to the client."""
         request.is_held = False
         self._has_released.set()
 
-    def remove(self, request: Request) -> None:
+    def remove(self, request: FixRequest) -> None:
         """Forget a request whose report has come, or will not come."""
         key = request.first_report
         some = self._requests.get(key, [])
@@ -79,7 +79,7 @@ class PendingRequests:
                 del self._requests[key]
         self.release(request)
 
-    async def until_released(self, request: Request) -> None:
+    async def until_released(self, request: FixRequest) -> None:
         """Return when a request is released or removed."""
         while request.is_held:
             self._has_released.clear()

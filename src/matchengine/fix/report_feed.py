@@ -20,7 +20,7 @@ from matchengine.fix import reports
 from matchengine.fix.client_connection import ClientConnection
 from matchengine.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
 from matchengine.fix.order_terms import FixTerms
-from matchengine.fix.pending_requests import PendingRequests, Request
+from matchengine.fix.pending_requests import FixRequest, PendingRequests
 from matchengine.fix.reports import OutgoingMessage
 from matchengine.fix.tracked_orders import NEW, OrderTracker, lasting_terms, name_of
 from matchengine.typed_records import AnyReport
@@ -63,10 +63,10 @@ class ReportFeed:
         #: The types and client ids of reports that the client gets again.
         self.heard: set[tuple[str, str]] = set()
         #: The request before whose first report the feed waits.
-        self._held_by: Request | None = None
+        self._held_by: FixRequest | None = None
         self._has_moved = asyncio.Event()
         #: After a gap: the position at which the open orders were read, and the requests that were executed by then.
-        self._gap: tuple[int, list[Request]] | None = None
+        self._gap: tuple[int, list[FixRequest]] | None = None
 
     def send(self, message: OutgoingMessage) -> None:
         """Send a message that is not in the feed."""
@@ -158,7 +158,7 @@ class ReportFeed:
             bodies.append(body)
         self._flush(bodies)
 
-    def _request_of(self, report: AnyReport, name: str) -> Request | None:
+    def _request_of(self, report: AnyReport, name: str) -> FixRequest | None:
         """The request of this session that the next report answers."""
         kind = report.exec_type
         # Without a target, a cancellation is due to something else: a mass cancellation, or the order itself.
@@ -166,7 +166,7 @@ class ReportFeed:
             return None
         return self.pending.first(kind, name)
 
-    async def _wait_for(self, request: Request) -> None:
+    async def _wait_for(self, request: FixRequest) -> None:
         self._held_by = request
         try:
             await self.pending.until_released(request)
@@ -174,7 +174,7 @@ class ReportFeed:
             self._held_by = None
 
     def _execution_report(
-        self, report: AnyReport, name: str, request: Request | None, others: dict[int, FixTerms]
+        self, report: AnyReport, name: str, request: FixRequest | None, others: dict[int, FixTerms]
     ) -> str:
         """Track a report, and pack its fields."""
         names, canceler, terms = name, "", others.get(report.order_id)
@@ -227,12 +227,13 @@ class ReportFeed:
         for order in found:
             self.orders.learn(order)
 
-    def _restate(self, executed: Sequence[Request]) -> None:
+    def _restate(self, executed: Sequence[FixRequest]) -> None:
         """Tell how the open orders are, and which of the ``executed`` requests have lost their reports."""
         self._gap = None
         for order in self.orders.open.values():
             self.send(reports.order_status(order, self.account))
-        for request in set(executed).intersection(self.pending):
+        unanswered = set(self.pending)
+        for request in (each for each in executed if each in unanswered):
             self.pending.remove(request)
             if self.orders.find(request.message.get(11)) is None:
                 text = "the request was executed and the order has ended, but no node remembers its reports"

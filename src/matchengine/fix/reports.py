@@ -76,8 +76,7 @@ _time = lru_cache(maxsize=64)(format_time)
 def _terms(order: TrackedOrder) -> Body:
     """Ids, quantity, price and the other terms, as far as they are known."""
     # Among the terms, Price is the limit of a peg that stays.
-    fields = order.terms | {38: order.quantity, 44: order.price}
-    return [(tag, value) for tag, value in fields.items() if value]
+    return [field for field in (order.terms | {38: order.quantity, 44: order.price}).items() if field[1]]
 
 
 def _liquidity(trade: AnyReport, order: TrackedOrder) -> str:

@@ -97,6 +97,10 @@ class _Ended:
             self._older, self._newer = self._newer, {}
         self._newer[name] = self._newer[order.order_id] = order
 
+    def discard(self, name: str) -> None:
+        self._newer.pop(name, None)
+        self._older.pop(name, None)
+
     def get(self, key: int | str) -> TrackedOrder | None:
         return self._newer.get(key) or self._older.get(key)
 
@@ -146,7 +150,11 @@ class OrderTracker:
             order.count(report.last_px, report.last_qty)
         if self.by_name.get(order.name) is order:
             del self.by_name[order.name]
-        order.name = name
+        if order.name != name:
+            # An older order with the name must not be taken for this one, which lives on.
+            self._traded.discard(order.name)
+            self._untraded.discard(order.name)
+            order.name = name
         if order.is_open:
             self.by_name[name] = order
         else:

@@ -645,7 +645,7 @@ class Matching(OrderPrices):
         c = self.command
         if c.level > 3 and c.flags & (POST_ONLY | SELF_TRADES) != 0 and not self._can_choose(n):
             return INVALID_FLAGS
-        if self._takes_a_name():
+        if c.takes_a_name():
             code = self.names.code(c.account, c.cl_ord_id)
             if self.names.find(c.account, c.cl_ord_id, code) != 0:
                 return DUPLICATE_CL_ORD_ID
@@ -660,19 +660,9 @@ class Matching(OrderPrices):
             c.quantity = self.quantity_of(n)
         elif c.level > 1 and self._grows_in_parts(n):
             return INVALID_DISPLAY_QUANTITY
-        if c.level >= LENIENT_CHANGES and self._only_reduces(n):
+        if c.only_reduces(self.price_of(n), self.quantity_of(n), self.orders.cum[n]):
             return 0
         return self._fault_of_change(n, self.side_of(n))
-
-    def _new_leaves(self, n: i64) -> i64:
-        """What a REPLACE leaves open; 0 or less if the order has traded its new quantity."""
-        c = self.command
-        return c.quantity if c.flags & QUANTITY_IS_LEAVES != 0 else c.quantity - self.orders.cum[n]
-
-    def _only_reduces(self, n: i64) -> bool:
-        """Whether a REPLACE does no more to the book than a REDUCE would."""
-        c = self.command
-        return c.price == self.price_of(n) and self._new_leaves(n) < self.quantity_of(n) and c.flags & LOSE_PLACE == 0
 
     def _can_choose(self, n: i64) -> bool:
         """Whether a REPLACE of this order may be POST_ONLY, or prevent trades, as it does."""
@@ -684,7 +674,7 @@ class Matching(OrderPrices):
 
     def _grows_in_parts(self, n: i64) -> bool:
         """Whether a REPLACE would make an iceberg larger than its parts allow; one of an older level may be so."""
-        leaves = self._new_leaves(n)
+        leaves = self.command.leaves_after(self.orders.cum[n])
         display = self.terms.display[i64(self.orders.terms[n])]
         return leaves > self.quantity_of(n) and has_too_many_parts(leaves, display)
 
@@ -716,11 +706,6 @@ class Matching(OrderPrices):
         stop = self.terms.stop[i64(self.orders.terms[n])]
         return valuation_price(self, side, self.command.price, stop, is_floating=self.is_floating(n))
 
-    def _takes_a_name(self) -> bool:
-        """Whether a REPLACE gives its order a name that it does not have."""
-        c = self.command
-        return c.cl_ord_id != 0 and c.cl_ord_id != c.orig_cl_ord_id
-
     def _reject_unseen(self, reason: i64) -> None:
         """CANCEL_REJECTED, without an order."""
         c = self.command
@@ -741,9 +726,9 @@ class Matching(OrderPrices):
 
     def _replace(self, n: i64) -> None:
         c, orders = self.command, self.orders
-        if self._takes_a_name():
+        if c.takes_a_name():
             self.names.rename(n, c.cl_ord_id, self.names.code(c.account, c.cl_ord_id))
-        leaves = self._new_leaves(n)
+        leaves = c.leaves_after(orders.cum[n])
         if c.level > 4 and self.unseen_orders != 0 and self.group_of(n) != 0:
             # It may take later, and then it does what its owner has said last.
             self.terms.set_self_trade(i64(orders.terms[n]), c.self_trade())

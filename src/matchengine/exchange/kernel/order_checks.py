@@ -52,7 +52,9 @@ from matchengine.exchange.kernel.codes import (
     IOC_REMAINDER,
     KEEP_PRICE,
     KEEP_QUANTITY,
+    LENIENT_CHANGES,
     LIMIT,
+    LOSE_PLACE,
     LOW_32,
     LOW_PRICE,
     MAKER_FEE,
@@ -436,6 +438,19 @@ class CurrentCommand:
         if self.flags & QUANTITY_IS_LEAVES == 0 or (self.quantity < HALF and cum < HALF):
             return 0
         return QUANTITY_OVERFLOW if self.quantity > MAX_INT64 - cum else 0
+
+    def takes_a_name(self) -> bool:
+        """Whether a REPLACE gives its order a name that it does not have."""
+        return self.cl_ord_id != 0 and self.cl_ord_id != self.orig_cl_ord_id
+
+    def leaves_after(self, cum: i64) -> i64:
+        """What a REPLACE leaves open of an order that has traded ``cum``; 0 or less if that is its new quantity."""
+        return self.quantity if self.flags & QUANTITY_IS_LEAVES != 0 else self.quantity - cum
+
+    def only_reduces(self, price: i64, leaves: i64, cum: i64) -> bool:
+        """Whether a REPLACE counts as a reduction of such an order: less quantity, and the same price and place."""
+        is_in_place = self.price == price and self.flags & LOSE_PLACE == 0
+        return self.level >= LENIENT_CHANGES and is_in_place and self.leaves_after(cum) < leaves
 
     def is_refused(self) -> bool:
         """Whether the command is for an account that its sender may not act for."""
