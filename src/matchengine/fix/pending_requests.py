@@ -8,6 +8,7 @@ sent.  The exchange executes requests in their order, so equal reports go to the
 from __future__ import annotations
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import Iterator
 from typing import Final
 
@@ -40,20 +41,22 @@ class FixRequest(msgspec.Struct, eq=False, gc=False):
 
 
 class PendingRequests:
-    """The requests by their first reports."""
+    """The requests in their order, and by their first reports."""
 
     def __init__(self) -> None:
         self._requests: dict[tuple[str, str], list[FixRequest]] = {}
+        self._in_order: OrderedDict[FixRequest, None] = OrderedDict()
         self._has_released = asyncio.Event()
 
     def __iter__(self) -> Iterator[FixRequest]:
-        return (request for some in self._requests.values() for request in some)
+        return iter(self._in_order)
 
     def add(self, request: FixRequest) -> None:
         """Note a request that is about to be executed."""
         self._requests.setdefault(request.first_report, []).append(request)
-        if len(self._requests) > _MOST_PENDING:
-            del self._requests[next(iter(self._requests))]
+        self._in_order[request] = None
+        if len(self._in_order) > _MOST_PENDING:
+            self.remove(next(iter(self)))
 
     def first(self, exec_type: str, name: str) -> FixRequest | None:
         """The request that the next such report answers, unless the exchange rejects it."""
@@ -71,11 +74,11 @@ class PendingRequests:
 
     def remove(self, request: FixRequest) -> None:
         """Forget a request whose report has come, or will not come."""
-        key = request.first_report
-        some = self._requests.get(key, [])
-        if request in some:
-            some.remove(request)
-            if not some:
+        if request in self._in_order:
+            del self._in_order[request]
+            key = request.first_report
+            self._requests[key].remove(request)
+            if not self._requests[key]:
                 del self._requests[key]
         self.release(request)
 
