@@ -124,6 +124,7 @@ class ReportFeed:
         """Prepare to send the reports behind a position again."""
         self._told = max(self._told, self.position)
         self.position = position
+        self.heard.clear()
         await self.recall()
 
     async def recall(self) -> None:
@@ -232,10 +233,15 @@ class ReportFeed:
         self._gap = None
         for order in self.orders.open.values():
             self.send(reports.order_status(order, self.account))
-        unanswered = set(self.pending)
+        unanswered, open_names = set(self.pending), set(self.orders.by_name)
+        # An open order may have had other names in the reports that are lost.
+        for message in (each.message for each in reversed(executed)):
+            if message.type == "G" and message.get(11) in open_names:
+                open_names.add(message.get(41))
         for request in (each for each in executed if each in unanswered):
             self.pending.remove(request)
-            if self.orders.find(request.message.get(11)) is None:
+            name = request.message.get(11)
+            if name not in open_names and self.orders.find(name) is None:
                 text = "the request was executed and the order has ended, but no node remembers its reports"
                 self.send(OutgoingMessage(BUSINESS_REJECT, business_reject(request.message, 0, text)))
 
