@@ -17,7 +17,7 @@ from matchengine.chaos.traders import ChaosMarket
 from matchengine.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.client.exchange import ExchangeReader
 from matchengine.client.live_books import LiveBook, LiveQueues
-from matchengine.errors import GapError
+from matchengine.errors import GapError, RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Trades and books of so many instruments are followed at most: an idle stream still asks its node now and then.
@@ -109,9 +109,17 @@ class Subscribers:
         self._books: dict[str, LiveQueues] = {}
         self._books_by_price: dict[str, LiveBook] = {}
         self._trades: dict[str, _Trades] = {}
+        self._refusals: list[str] = []
 
     async def run(self) -> None:
-        """Follow, until cancelled."""
+        """Follow, until cancelled or refused."""
+        try:
+            await self._follow()
+        except* RefusedError as refused:
+            # Such as by a node that has lost an instrument.  The run is judged all the same.
+            self._refusals = [f"a subscriber was refused: {error}" for error in refused.exceptions]
+
+    async def _follow(self) -> None:
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as following:
             for reader in self._readers:
                 await stack.enter_async_context(reader)
@@ -169,8 +177,8 @@ class Subscribers:
         )
 
     def problems(self) -> Iterator[str]:
-        """Positions that do not follow from the trades."""
-        return chain.from_iterable(reports.problems for reports in self._reports.values())
+        """Refusals, and positions that do not follow from the trades."""
+        return chain(self._refusals, *(reports.problems for reports in self._reports.values()))
 
     def counts(self) -> tuple[int, int, int, int]:
         """Numbers of books, trades, reports and gaps."""
