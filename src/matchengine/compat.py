@@ -231,6 +231,12 @@ def workload_command(workload: Any) -> Callable[..., bytes]:
     return command
 
 
+def without_known(command: F) -> F:
+    """Let callers leave ``known`` out.  Type checkers would demand a default in the source of all workloads."""
+    command.__defaults__ = (None,)
+    return command
+
+
 def old_flags(command: F) -> F:
     """``command`` with its :data:`FLAGS`, which its help does not show."""
     flags, signature = FLAGS[command.__name__], inspect.signature(command)

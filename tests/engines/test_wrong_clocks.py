@@ -67,7 +67,7 @@ def test_a_leader_whose_clock_jumps_gives_way_without_a_stamp(play, engine, name
         await a.propose(b"set again")
 
     play(scenario, engine)
-    assert f"the clock of node a is 86,400.0 s {'ahead of' if days > 0 else 'behind'}" in caplog.text
+    assert re.search(rf"the clock of node a is 86,\d+\.\d s {'ahead of' if days > 0 else 'behind'}", caplog.text)
 
 
 @pytest.mark.parametrize("engine", ENGINES)

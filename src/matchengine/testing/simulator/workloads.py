@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple, Protocol
 
+from matchengine import compat
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.queries import Level
 from matchengine.exchange_machine import RecordedExchange
@@ -38,7 +39,8 @@ class Workload(Protocol):
         """A new machine in its first state."""
         ...
 
-    def command(self, chance: Chance, client: int, number: int, known: Any = None) -> bytes:
+    @compat.without_known
+    def command(self, chance: Chance, client: int, number: int, known: Any) -> bytes:
         """The command with this number, from 1, of the client with this number, from 1.
 
         ``known`` is what the client has read last, or None.
@@ -81,7 +83,8 @@ class ExchangeWorkload:
         """An exchange without instruments: the operator lists them."""
         return RecordedExchange()
 
-    def command(self, chance: Chance, client: int, number: int, known: BookView | None = None) -> bytes:
+    @compat.without_known
+    def command(self, chance: Chance, client: int, number: int, known: BookView | None) -> bytes:
         """A batch of commands, mostly few, or what an operator does."""
         instruments = (
             _FIRST
