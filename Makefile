@@ -103,11 +103,11 @@ docs: $(COMPILED) ## Build the documentation site in build/docs, with references
 
 # Workers take one test at a time, the slow ones first, so that all finish at about the same time. The tests start hundreds
 # of interpreters, which need cached bytecode.
-test: $(COMPILED) ## Run the tests but for the long ones; TESTS=tests runs all, TESTS=tests/raft some
+test: $(COMPILED) ## Run the tests but for the long ones; TESTS=tests runs all, TESTS=tests/replication/raft some
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(WORKERS) --maxschedchunk=1 $(TESTS)
 
 crash: $(COMPILED) ## Test recovery from many more crash states of the files than make test does
-	MATCHENGINE_CRASH=further $(BIN)/python -m pytest -n $(WORKERS) tests/storage/test_crash_states.py
+	MATCHENGINE_CRASH=further $(BIN)/python -m pytest -n $(WORKERS) tests/replication/storage/test_crash_states.py
 
 fuzz: $(COMPILED) ## Fuzz every decoder for FUZZ_SECONDS, guided by coverage
 	$(BIN)/python -m pip install $(PIP_FLAGS) --group fuzz
@@ -181,7 +181,7 @@ notebook: $(COMPILED) notebook-packages ## Run docs/notebook.ipynb again, and ke
 	$(BIN)/python tests/docs/run_notebook.py
 
 screenshot: $(COMPILED) web-clients ## Take the picture of the page in the README; needs Chromium
-	PYTHONPATH=tests/web $(BIN)/python tests/web/take_screenshot.py
+	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
 bench: $(COMPILED) ## Measure the figures in docs/performance.md; PARTS="replays soak" measures some
 	$(BIN)/python -m benchmarks $(PARTS)

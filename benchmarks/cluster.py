@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager, chdir
 from pathlib import Path
 
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client.exchange import ExchangeClient
 
 SYMBOL = "BENCH"
 

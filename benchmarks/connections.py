@@ -19,9 +19,16 @@ import grpc
 from benchmarks.cluster import percentile, running_cluster
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, process_stat
-from matchengine.edge.order_frames import MAX_RESPONSE_LENGTH, Close, FrameReader, FrameType, Open, Orders
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.replication.ingress.order_frames import (
+    MAX_RESPONSE_LENGTH,
+    Close,
+    FrameReader,
+    FrameType,
+    Open,
+    Orders,
+)
 from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2 import CloseSessionRequest, OpenSessionRequest

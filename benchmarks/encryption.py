@@ -14,10 +14,10 @@ from pathlib import Path
 
 from benchmarks.cluster import cpu_s, running_cluster
 from benchmarks.flow import BATCH, list_pass, load_normal_closed, pieces_of_passes, send_batches
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
-from matchengine.security.authority import found_authority
-from matchengine.security.identity import AccessRole, Identity
+from matchengine.replication.auth.authority import found_authority
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.venue.client.exchange import ExchangeClient
 
 #: Batches of a piece: many times the window of a client, so that the load lasts.
 PIECE = 249

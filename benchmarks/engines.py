@@ -10,11 +10,11 @@ from pathlib import Path
 
 from benchmarks.cluster import percentile
 from benchmarks.flow import load_normal
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import process_stat
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
+from matchengine.venue.client.exchange import ExchangeClient
 
 BATCHES = (1, 64, 1024)
 ENGINES = (ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP)

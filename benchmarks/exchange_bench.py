@@ -15,8 +15,8 @@ from pathlib import Path
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, OrderFlag, OrdType, Side, TimeInForce
-from matchengine.replay.flash import load_flash
-from matchengine.runtime.memory_watch import resident_bytes
+from matchengine.replication.admission.memory_watch import resident_bytes
+from matchengine.tools.replay.flash import load_flash
 
 ROOT = Path(__file__).resolve().parents[1]
 DATA = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")

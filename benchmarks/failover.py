@@ -6,9 +6,9 @@ import asyncio
 import time
 
 from benchmarks.cluster import SYMBOL, percentile, running_cluster
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.v1.exchange_pb2 import SIDE_BUY
+from matchengine.venue.client.exchange import ExchangeClient
 
 
 async def main(kills: int) -> None:

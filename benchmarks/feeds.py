@@ -19,11 +19,11 @@ import grpc
 from benchmarks.cluster import SYMBOL, cpu_s, percentile, running_cluster
 from benchmarks.flow import batches_of_pass, list_pass, load_normal_closed, send_listed_pass
 from matchengine.cli.loop import run
-from matchengine.client.exchange import BUY, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from matchengine.exchange.layout import BATCH_HEADER, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 
 #: Pairs of passes, one without and one with subscribers.
 PAIRS = 4

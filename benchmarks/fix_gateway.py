@@ -17,8 +17,8 @@ from benchmarks.cluster import SYMBOL, cpu_s, percentile, running_cluster
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, free_addresses
-from matchengine.fix.codec import frame, pack
-from matchengine.fix.times import format_time
+from matchengine.gateways.fix.codec import frame, pack
+from matchengine.gateways.fix.times import format_time
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 _WARM_UP_S: Final = 2.0

@@ -7,15 +7,15 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from matchengine.client.exchange import ExchangeClient
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ORDER, ExchangeSnapshotReader
-from matchengine.replay.flash import load_flash
-from matchengine.replay.packed_commands import cancel
-from matchengine.replay.workload import ReplayWorkload
+from matchengine.tools.replay.flash import load_flash
+from matchengine.tools.replay.packed_commands import cancel
+from matchengine.tools.replay.workload import ReplayWorkload
 from matchengine.v1.exchange_pb2 import SubmitResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
+from matchengine.venue.client.exchange import ExchangeClient
 
 BATCH = 1000
 _INSTRUMENT_OFFSET = 4

@@ -11,10 +11,10 @@ import grpc
 
 from benchmarks.cluster import running_cluster
 from benchmarks.memory import resident
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_COMMANDS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 

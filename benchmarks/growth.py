@@ -14,15 +14,14 @@ from collections.abc import Callable, Iterable
 from benchmarks.cluster import running_cluster
 from benchmarks.engines import cpu_s, send_batches
 from benchmarks.exchange_bench import GTC, amend, batches, generated_flow
-from matchengine.client.exchange import ExchangeClient
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, TERMS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import FLOATING, CommandType, OrdType, Peg, Side
-from matchengine.levels import Levels
-from matchengine.raft.types import Entry
-from matchengine.replica.warm_memory import warm_memory
-from matchengine.runtime.run_node import keep_freed_memory
-from matchengine.sessions import (
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host.run_node import keep_freed_memory
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.replica.warm_memory import warm_memory
+from matchengine.replication.sessions import (
     SessionLimits,
     SessionMachine,
     command_envelope,
@@ -30,6 +29,7 @@ from matchengine.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
+from matchengine.venue.client.exchange import ExchangeClient
 
 ORDERS = (1_000, 10_000, 100_000, 1_000_000)
 LEVELS = (1, 100, 10_000, 100_000)

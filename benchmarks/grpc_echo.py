@@ -13,7 +13,7 @@ from typing import Any
 import grpc
 
 from matchengine.cli.loop import run
-from matchengine.grpc_endpoints import add_port, make_server, service_channel, services_of
+from matchengine.replication.transport.grpc_endpoints import add_port, make_server, service_channel, services_of
 
 _SERVICE = "bench.Echo"
 _IN_FLIGHT = 64

@@ -17,17 +17,17 @@ import grpc
 from benchmarks.cluster import percentile
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.processes import free_addresses
-from matchengine.config import NodeConfig
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.raft.configuration import encode_configuration
-from matchengine.raft.types import Configuration, Server
-from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.runtime.raft_node import RaftNode
-from matchengine.runtime.run_node import calm_the_collector
-from matchengine.storage.files import OsFileSystem
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.host.run_node import calm_the_collector
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.types import Configuration, Server
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.replication.storage.files import OsFileSystem
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 

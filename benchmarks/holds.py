@@ -22,12 +22,12 @@ from unittest.mock import patch
 
 from benchmarks import holds_of_rules
 from benchmarks.exchange_bench import IOC, ROOT, amend, batches, engine_with_instrument, generated_flow, new
+from matchengine.cli.kernel_build import describe
 from matchengine.exchange.kernel.kernel import Kernel
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Side
-from matchengine.kernel_build import describe
-from matchengine.runtime.run_node import calm_the_collector, keep_freed_memory
+from matchengine.replication.host.run_node import calm_the_collector, keep_freed_memory
 
 ORDERS = 1_000_000
 FLOW = 400_000

@@ -35,9 +35,9 @@ from matchengine.exchange.types import (
     TimeInForce,
     Trail,
 )
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.raft.types import Entry
-from matchengine.state_machine import Execution, finish
+from matchengine.replication.contracts.state_machine import Execution, finish
+from matchengine.replication.raft.types import Entry
+from matchengine.venue.exchange_machine import RecordedExchange
 
 ORDERS = 1_000_000
 ONE_PRICE = [10_000] * ORDERS

@@ -17,9 +17,9 @@ from typing import NamedTuple
 from benchmarks.cluster import percentile, running_cluster
 from benchmarks.latency_picture import draw
 from matchengine.cli.loop import run
-from matchengine.client.exchange import ExchangeClient
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.venue.client.exchange import ExchangeClient
 
 BATCHES = (1, 16, 1000)
 SHARES = (0.1, 0.5, 0.8)

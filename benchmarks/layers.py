@@ -18,9 +18,9 @@ from benchmarks.cluster import SYMBOL, running_cluster
 from benchmarks.flow import load_normal, send_pass
 from benchmarks.sampling import MISSING, PERIOD_S, Sample, position, samples, sampling
 from benchmarks.small_orders_client import WAYS, call
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import process_stat
+from matchengine.venue.client.exchange import ExchangeClient
 
 _CALLERS = 64
 _ACCOUNT = 1

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from benchmarks.cluster import running_cluster
 from benchmarks.flow import load_normal_closed, send_pass
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client.exchange import ExchangeClient
 
 _MIB = 1024 * 1024
 

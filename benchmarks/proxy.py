@@ -15,16 +15,16 @@ import grpc
 
 from benchmarks.cluster import percentile
 from benchmarks.flow import BATCH, batches_of_pass, load_normal
-from matchengine.client.channel_pool import Channels
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2 import SESSION_STATUS_OK, OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.client.exchange import ExchangeClient
 
 _CALLS = 1_000
 _BATCHES = 600

@@ -10,14 +10,14 @@ from pathlib import Path
 import msgspec
 
 from benchmarks.flow import BATCH, batches_of_pass, load_normal
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.engine import EngineName
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.contracts.backend import EngineName
 from matchengine.v1.exchange_pb2 import SubmitResponse
+from matchengine.venue.client.exchange import ExchangeClient
 
 #: More than is asked for is sent, so that what is measured, pauses included, is at least that.
 _AHEAD = 1.05

@@ -21,7 +21,7 @@ import grpc
 
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.processes import free_addresses
-from matchengine.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.wire.raft_admin_pb2 import StateRequest, StateResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 

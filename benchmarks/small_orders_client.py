@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from functools import partial
 
-from matchengine.client.exchange import BUY, SELL, ExchangeClient
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
 #: ``await send(buys, number)`` sends an order of one lot with the id ``number``; it returns when the order is accepted.
 SendOrder = Callable[[bool, int], Awaitable[None]]

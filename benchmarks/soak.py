@@ -14,8 +14,8 @@ from pathlib import Path
 from benchmarks.cluster import running_cluster
 from benchmarks.flow import load_normal_closed, send_pass
 from benchmarks.memory import resident
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client.exchange import ExchangeClient
 
 
 async def main(data: Path, minutes: float, busy: int) -> None:

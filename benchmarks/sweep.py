@@ -9,10 +9,10 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 
 from benchmarks.cluster import SYMBOL, running_cluster
-from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, MAX_COMMANDS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 _PATIENCE_S = 120.0
 _PAUSE_S = 0.02

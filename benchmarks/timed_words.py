@@ -8,9 +8,9 @@ from pathlib import Path
 
 from matchengine import NodeConfig
 from matchengine.cli.loop import run
-from matchengine.raft.settings import PROFILES
-from matchengine.runtime.raft_node import RaftNode
-from matchengine.runtime.run_node import run_node
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.host.run_node import run_node
+from matchengine.replication.raft.settings import PROFILES
 from matchengine.service import serve
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "examples" / "words.py"

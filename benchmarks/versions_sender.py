@@ -14,9 +14,9 @@ from pathlib import Path
 
 from benchmarks.cluster import running_cluster
 from matchengine.cli.loop import run
-from matchengine.client.exchange import ExchangeClient
 from matchengine.exchange.layout import BATCH_HEADER, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
+from matchengine.venue.client.exchange import ExchangeClient
 
 try:
     from matchengine.exchange.matching_engine import MatchingEngine

@@ -26,10 +26,10 @@ import grpc
 from benchmarks.cluster import running_cluster
 from benchmarks.flow import BATCH, batches_of_pass, list_pass, load_normal, send_batches
 from benchmarks.web_processes import Audience, confine, kept_busy, used_s
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
+from matchengine.venue.client.exchange import ExchangeClient
 
 #: So many pages, and as many other clients.
 CLIENTS = 100

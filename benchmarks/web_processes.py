@@ -19,14 +19,14 @@ from benchmarks.cluster import cpu_s
 from matchengine.cli.loop import run
 from matchengine.cluster.folders import work_folder
 from matchengine.cluster.processes import free_addresses
-from matchengine.web.keys import KeyFile
-from matchengine.web.limits import WebLimits
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.limits import WebLimits
 
 #: All clients have one address here.
 _LIMITS = WebLimits(max_client_weight=0, max_requests=4096, max_client_connections=1000)
 _PATIENCE_S = 60.0
 #: Imported once for all processes.
-_PRELOADED = [__name__, "matchengine.web.server", "uvloop"]
+_PRELOADED = [__name__, "matchengine.gateways.web.server", "uvloop"]
 
 
 class Child:
@@ -110,11 +110,11 @@ class Audience:
 
 
 def _gateway(address: str, nodes: Sequence[str], keys: Path, symbol: str, has_book: bool, asking: Connection) -> None:
-    from matchengine.web.gateway import Settings
-    from matchengine.web.server import listen, serving
+    from matchengine.gateways.web.gateway import Settings
+    from matchengine.gateways.web.server import listen, serving
 
     # A gateway that has hung for long warns of its gap.  The trades of the others are counted.
-    logging.getLogger("matchengine.web.shared_feed").setLevel(logging.ERROR)
+    logging.getLogger("matchengine.gateways.web.shared_feed").setLevel(logging.ERROR)
 
     async def serve() -> None:
         async with serving(Settings(nodes, KeyFile(keys), limits=_LIMITS), listen(address)) as gateway:

@@ -18,7 +18,7 @@ from cyclopts import Argument
 
 from matchengine.cli.main import app, import_commands
 from matchengine.cli.node import PREFIX
-from matchengine.printable import json_line
+from matchengine.util.printable import json_line
 
 ROOT = Path(__file__).resolve().parents[1]
 DECISIONS = ROOT / "docs" / "adr"

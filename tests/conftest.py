@@ -19,8 +19,8 @@ import grpc_settings  # noqa: F401 - before any import of grpc
 from fork_server import ForkingPopen
 from go_programs import GoPrograms
 from long_tests import skip_long_tests
-from matchengine.chaos.sandbox import what_is_missing
-from matchengine.kernel_build import is_stale
+from matchengine.cli.kernel_build import is_stale
+from matchengine.tools.chaos.sandbox import what_is_missing
 from missing import skip_unless_required
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -37,7 +37,7 @@ os.environ.setdefault("MATCHENGINE_COMPILE", "0")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """``--rewrite-traces`` writes what the cores say now into the golden traces; review it as a diff."""
-    parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/raft/traces")
+    parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/replication/raft/traces")
     parser.addoption("--brief", action="store_true", help="skip the tests with the mark long")
 
 

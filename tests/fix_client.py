@@ -7,8 +7,8 @@ import time
 from contextlib import suppress
 
 from fix_rules import Checker
-from matchengine.fix.codec import Decoder, frame, pack
-from matchengine.fix.times import format_time
+from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.times import format_time
 
 PATIENCE_S = 30
 

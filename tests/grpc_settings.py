@@ -9,4 +9,4 @@ os.environ.pop("GRPC_EXPERIMENTS", None)  # what the first process has set for c
 
 import grpc  # noqa: F401
 
-from matchengine.transport import grpc_experiments  # noqa: F401
+from matchengine.replication.transport import grpc_experiments  # noqa: F401

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from matchengine.answers import from_chunks
-from matchengine.config import NodeConfig
-from matchengine.engine import Done, EngineStatus, Failure, Listener, Outcome, Settle
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
-from matchengine.raft.proposals import ChangeMembership
-from matchengine.raft.ready import SoftState
-from matchengine.raft.types import Configuration, Entry, Role, Server
-from matchengine.state_machine import Interruptible, StateMachine, finish
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Listener, Outcome, Settle
+from matchengine.replication.contracts.state_machine import Interruptible, StateMachine, finish
+from matchengine.replication.raft.proposals import ChangeMembership
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.types import Configuration, Entry, Role, Server
+from matchengine.util.answers import from_chunks
 
 
 class MemoryLog:
@@ -32,7 +32,7 @@ class MemoryLog:
 
 
 class MemoryEngine:
-    """One server's part; see :class:`matchengine.engine.Engine`.
+    """One server's part; see :class:`matchengine.replication.contracts.backend.Engine`.
 
     An engine that is not awake does nothing of what it is asked for before :meth:`wake`.
     """

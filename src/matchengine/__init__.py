@@ -14,7 +14,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from matchengine import compat
-from matchengine.engine import EngineStatus
 from matchengine.errors import (
     BusyError,
     ClusterError,
@@ -42,20 +41,21 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
-from matchengine.levels import Levels
-from matchengine.machine import Machine, query
-from matchengine.raft.settings import FAST, HASHICORP, Timing
-from matchengine.raft.types import Entry, Role
-from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.state_machine import Hashable, Interruptible, Leveled, Queryable, StateMachine
+from matchengine.replication.contracts.backend import EngineStatus
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.machine import Machine, query
+from matchengine.replication.contracts.state_machine import Hashable, Interruptible, Leveled, Queryable, StateMachine
+from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.raft.types import Entry, Role
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 
 if TYPE_CHECKING:
-    from matchengine.client.channel_pool import ClusterIdentity
-    from matchengine.client.client import Client, MachineClient
-    from matchengine.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
-    from matchengine.config import NodeConfig
-    from matchengine.node import Node
-    from matchengine.runtime.raft_node import RaftNode
+    from matchengine.replication.client.channel_pool import ClusterIdentity
+    from matchengine.replication.client.client import Client, MachineClient
+    from matchengine.replication.config import NodeConfig
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.replication.node import Node
+    from matchengine.venue.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
 
 __all__ = [
     "BUY",
@@ -117,17 +117,17 @@ __all__ = [
 compat.MovedModules.install()
 
 _LAZY = {
-    "BUY": "matchengine.client.exchange",
-    **dict.fromkeys(("DAY", "FOK", "GTC", "IOC"), "matchengine.client.exchange"),
-    "SELL": "matchengine.client.exchange",
-    "Client": "matchengine.client.client",
-    "ClusterIdentity": "matchengine.client.channel_pool",
-    "ExchangeClient": "matchengine.client.exchange",
-    "ExchangeReader": "matchengine.client.exchange",
-    "MachineClient": "matchengine.client.client",
-    "Node": "matchengine.node",
-    "NodeConfig": "matchengine.config",
-    "RaftNode": "matchengine.runtime.raft_node",
+    "BUY": "matchengine.venue.client.exchange",
+    **dict.fromkeys(("DAY", "FOK", "GTC", "IOC"), "matchengine.venue.client.exchange"),
+    "SELL": "matchengine.venue.client.exchange",
+    "Client": "matchengine.replication.client.client",
+    "ClusterIdentity": "matchengine.replication.client.channel_pool",
+    "ExchangeClient": "matchengine.venue.client.exchange",
+    "ExchangeReader": "matchengine.venue.client.exchange",
+    "MachineClient": "matchengine.replication.client.client",
+    "Node": "matchengine.replication.node",
+    "NodeConfig": "matchengine.replication.config",
+    "RaftNode": "matchengine.replication.host.raft_node",
 }
 
 

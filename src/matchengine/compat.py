@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from types import FrameType, ModuleType
 from typing import Annotated, Any, Final, TypeVar, cast
 
@@ -22,29 +23,130 @@ import msgspec
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-#: Old places and their successors: ``module``, with all of its names, or ``module:name``, which takes precedence.
+#: Old places and their successors: ``module``, with its names and submodules, or ``module:name``.  The longest counts.
 #: A module that is gone needs no file.  One that stays but has lost names or submodules calls :func:`keep_moved`.
 #: The warning recommends the successor, or what follows it after ``; ``.
 MOVED: Final = {
+    "matchengine.answers": "matchengine.util.answers",
+    "matchengine.bind_errors": "matchengine.util.bind_errors",
+    "matchengine.bundles": "matchengine.replication.transport.bundles",
+    "matchengine.chaos": "matchengine.tools.chaos",
+    "matchengine.chunk_reader": "matchengine.util.chunk_reader",
+    "matchengine.client": "matchengine.replication.client",
+    "matchengine.client.arguments": "matchengine.venue.client.arguments",
+    "matchengine.client.calls:may_retry": "matchengine.client:may_retry",
+    "matchengine.client.errors": "matchengine",
+    "matchengine.client.exchange": "matchengine.venue.client.exchange",
+    "matchengine.client.feed_batches": "matchengine.venue.client.feed_batches",
+    "matchengine.client.feeds": "matchengine.venue.client.feeds",
+    "matchengine.client.gathering": "matchengine.venue.client.gathering",
+    "matchengine.client.live_books": "matchengine.venue.client.live_books",
+    "matchengine.client.order_entry_stream": "matchengine.venue.client.order_entry_stream",
+    "matchengine.client.partners": "matchengine.venue.client.partners",
+    "matchengine.client.reads_in_turn": "matchengine.venue.client.reads_in_turn",
+    "matchengine.client.rejections": "matchengine.venue.client.rejections",
+    "matchengine.client.session:Client": "matchengine:Client",
     "matchengine.client:NoLeaderError": "matchengine:NoLeaderError",
     "matchengine.client:SessionExpiredError": "matchengine:SessionExpiredError",
     "matchengine.client:SessionRefusedError": "matchengine:SessionRefusedError",
-    "matchengine.client.calls:may_retry": "matchengine.client:may_retry",
-    "matchengine.client.errors": "matchengine",
-    "matchengine.client.session:Client": "matchengine:Client",
-    "matchengine.exchange.state_machine": "matchengine.exchange_machine",
+    "matchengine.cluster_calls": "matchengine.replication.transport.cluster_calls",
+    "matchengine.compression": "matchengine.util.compression",
+    "matchengine.config": "matchengine.replication.config",
+    "matchengine.demo": "matchengine.tools.demo",
+    "matchengine.edge": "matchengine.replication.ingress",
+    "matchengine.engine": "matchengine.replication.contracts.backend",
+    "matchengine.engines": "matchengine.replication.backends",
+    "matchengine.engines.outlasting": "matchengine.util.shielding",
+    "matchengine.exchange.state_machine": "matchengine.venue.exchange_machine",
+    "matchengine.exchange_machine": "matchengine.venue.exchange_machine",
+    "matchengine.failures": "matchengine.replication.contracts.failures",
+    "matchengine.feeds": "matchengine.venue.feeds",
+    "matchengine.fix": "matchengine.gateways.fix",
+    "matchengine.grpc_endpoints": "matchengine.replication.transport.grpc_endpoints",
+    "matchengine.histogram": "matchengine.util.histogram",
+    "matchengine.kernel_build": "matchengine.cli.kernel_build",
+    "matchengine.levels": "matchengine.replication.contracts.levels",
     "matchengine.library:Node": "matchengine:Node",
-    "matchengine.node.engine": "matchengine.engine",
+    "matchengine.machine": "matchengine.replication.contracts.machine",
+    "matchengine.node": "matchengine.replication.node",
+    "matchengine.node.engine": "matchengine.replication.contracts.backend",
     "matchengine.node.policy:SnapshotPolicy": "matchengine:SnapshotPolicy",
-    "matchengine.raft.config": "matchengine.raft.settings",
+    "matchengine.printable": "matchengine.util.printable",
+    "matchengine.raft": "matchengine.replication.raft",
+    "matchengine.raft.config": "matchengine.replication.raft.settings",
     "matchengine.raft.config:FAST": "matchengine:FAST",
     "matchengine.raft.config:HASHICORP": "matchengine:HASHICORP",
     "matchengine.raft.config:Timing": "matchengine:Timing",
-    "matchengine.runtime.config": "matchengine.config",
+    "matchengine.replay": "matchengine.tools.replay",
+    "matchengine.replica": "matchengine.replication.replica",
+    "matchengine.runtime": "matchengine.replication.host",
+    "matchengine.runtime.accepted_connections": "matchengine.replication.admission.accepted_connections",
+    "matchengine.runtime.config": "matchengine.replication.config",
     "matchengine.runtime.config:NodeConfig": "matchengine:NodeConfig",
+    "matchengine.runtime.connection_limit": "matchengine.replication.admission.connection_limit",
+    "matchengine.runtime.flood_watch": "matchengine.replication.admission.flood_watch",
+    "matchengine.runtime.grpc_holders": "matchengine.replication.admission.grpc_holders",
+    "matchengine.runtime.held_hosts": "matchengine.replication.admission.held_hosts",
+    "matchengine.runtime.looks": "matchengine.replication.admission.looks",
+    "matchengine.runtime.memory_watch": "matchengine.replication.admission.memory_watch",
     "matchengine.runtime.node:Node": "matchengine:RaftNode",
-    "matchengine.runtime.node:Services": "matchengine.runtime.raft_node:AddServices",
+    "matchengine.runtime.node:Services": "matchengine.replication.host.raft_node:AddServices",
+    "matchengine.runtime.port_watch": "matchengine.replication.admission.port_watch",
+    "matchengine.runtime.session_limit": "matchengine.replication.admission.session_limit",
+    "matchengine.runtime.standstills": "matchengine.replication.admission.standstills",
+    "matchengine.security": "matchengine.replication.auth",
+    "matchengine.security.background_calls": "matchengine.replication.admission.background_calls",
+    "matchengine.security.call_limits": "matchengine.replication.admission.call_limits",
+    "matchengine.security.caller": "matchengine.replication.admission.caller",
+    "matchengine.security.client_rate": "matchengine.replication.admission.client_rate",
+    "matchengine.security.expiring_calls": "matchengine.replication.admission.expiring_calls",
+    "matchengine.security.fair_turns": "matchengine.replication.admission.fair_turns",
+    "matchengine.security.floods": "matchengine.replication.admission.floods",
+    "matchengine.security.guard": "matchengine.replication.admission.guard",
+    "matchengine.security.loop_use": "matchengine.replication.admission.loop_use",
+    "matchengine.security.open_calls": "matchengine.replication.admission.open_calls",
+    "matchengine.security.request_memory": "matchengine.replication.admission.request_memory",
+    "matchengine.security.young_garbage": "matchengine.replication.admission.young_garbage",
+    "matchengine.service": "matchengine.replication.server",
+    "matchengine.service.account_reports": "matchengine.venue.server.account_reports",
+    "matchengine.service.accounts": "matchengine.venue.server.accounts",
+    "matchengine.service.batches": "matchengine.venue.server.batches",
+    "matchengine.service.binary_order_entry": "matchengine.venue.server.binary_order_entry",
+    "matchengine.service.book_changes": "matchengine.venue.server.book_changes",
+    "matchengine.service.brief_answers": "matchengine.venue.server.brief_answers",
+    "matchengine.service.exchange_metrics": "matchengine.venue.server.exchange_metrics",
+    "matchengine.service.executions": "matchengine.venue.server.executions",
+    "matchengine.service.feeds": "matchengine.venue.server.feeds",
+    "matchengine.service.followers": "matchengine.venue.server.followers",
+    "matchengine.service.gateway_sessions": "matchengine.venue.server.gateway_sessions",
+    "matchengine.service.grants": "matchengine.venue.server.grants",
+    "matchengine.service.instrument_rules": "matchengine.venue.server.instrument_rules",
+    "matchengine.service.instrument_status": "matchengine.venue.server.instrument_status",
+    "matchengine.service.instruments": "matchengine.venue.server.instruments",
+    "matchengine.service.level_changes": "matchengine.venue.server.level_changes",
+    "matchengine.service.many_reports": "matchengine.venue.server.many_reports",
+    "matchengine.service.market_data": "matchengine.venue.server.market_data",
+    "matchengine.service.node_exchange": "matchengine.venue.server.node_exchange",
+    "matchengine.service.open_orders": "matchengine.venue.server.open_orders",
+    "matchengine.service.order_changes": "matchengine.venue.server.order_changes",
+    "matchengine.service.order_endings": "matchengine.venue.server.order_endings",
+    "matchengine.service.order_entry": "matchengine.venue.server.order_entry",
+    "matchengine.service.order_entry_port": "matchengine.venue.server.order_entry_port",
+    "matchengine.service.order_rate": "matchengine.venue.server.order_rate",
+    "matchengine.service.packed_reports": "matchengine.venue.server.packed_reports",
     "matchengine.service.reads:reach_read_index": "matchengine.compat:reach_read_index; node.read_index()",
+    "matchengine.service.rests": "matchengine.venue.server.rests",
+    "matchengine.service.trade_stream": "matchengine.venue.server.trade_stream",
+    "matchengine.service.translation": "matchengine.venue.server.translation",
+    "matchengine.service.typed_values": "matchengine.venue.server.typed_values",
+    "matchengine.service.work_share": "matchengine.venue.server.work_share",
+    "matchengine.sessions": "matchengine.replication.sessions",
+    "matchengine.state_machine": "matchengine.replication.contracts.state_machine",
+    "matchengine.storage": "matchengine.replication.storage",
+    "matchengine.transport": "matchengine.replication.transport",
+    "matchengine.typed_records": "matchengine.venue.typed_records",
+    "matchengine.user_files": "matchengine.util.user_files",
+    "matchengine.web": "matchengine.gateways.web",
 }
 
 #: Flags that are gone, by command: each stands for this value of another option.
@@ -73,17 +175,39 @@ def _find(place: str) -> Any:
 
 def keep_moved(module: str) -> None:
     """Let ``module`` hand out the names and submodules that it has lost."""
-    vars(sys.modules[module])["__getattr__"] = partial(_moved_name, module)
+    names = vars(sys.modules[module])
+    names["__getattr__"] = partial(_moved_name, module)
+    # Python binds a submodule to its name at the first import, which must not hide a function of that name later.
+    for name in names.get("__all__", ()):
+        if _successor(f"{module}.{name}"):
+            function = names[name]
+            import_module(f"{module}.{name}")
+            names[name] = function
+
+
+def _successor(module: str) -> str:
+    """The module that has taken the place of ``module``, or ``""``."""
+    if module in MOVED:
+        return MOVED[module]
+    package, _, name = module.rpartition(".")
+    parent = _successor(package) if package else ""
+    return f"{parent}.{name}" if parent and _is_package(parent) and find_spec(f"{parent}.{name}") else ""
+
+
+def _is_package(module: str) -> bool:
+    spec = find_spec(module)
+    return spec is not None and spec.submodule_search_locations is not None
 
 
 def _moved_name(module: str, name: str) -> Any:
-    if name == "__path__" and _has_moved(f"{module}."):
+    successor = _successor(module)
+    if name == "__path__" and (_has_moved(f"{module}.") or (successor and _is_package(successor))):
         return []  # Python looks for submodules in packages only
-    if name == "__all__" and module in MOVED:
-        return [each for each in dir(_find(MOVED[module])) if not each.startswith("_")]
+    if name == "__all__" and successor:
+        return [each for each in dir(_find(successor)) if not each.startswith("_")]
     new = MOVED.get(f"{module}:{name}")
-    if not new and module in MOVED and not name.startswith("__") and hasattr(_find(MOVED[module]), name):
-        new = f"{MOVED[module]}:{name}"
+    if not new and successor and not name.startswith("__") and hasattr(_find(successor), name):
+        new = f"{successor}:{name}"
     if not new:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     place, _, advice = new.partition("; ")
@@ -109,7 +233,7 @@ class MovedModules:
     @classmethod
     def find_spec(cls, name: str, _path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """See :class:`importlib.abc.MetaPathFinder`."""
-        if name.startswith("matchengine.") and (name in MOVED or _has_moved(f"{name}:", f"{name}.")):
+        if name.startswith("matchengine.") and (_successor(name) or _has_moved(f"{name}:", f"{name}.")):
             return ModuleSpec(name, cast("Any", cls))
         return None
 
@@ -190,7 +314,7 @@ class OldNodeMembers:
 
 async def _execute_once(node: Any, command: bytes, extensions: bytes) -> Any:
     """The machine of a Node sees only the commands of sessions, so this one gets a session of its own."""
-    library, sessions = _find("matchengine"), _find("matchengine.sessions")
+    library, sessions = _find("matchengine"), _find("matchengine.replication.sessions")
 
     async def ask(envelope: bytes, extensions: bytes = b"") -> Any:
         answer = sessions.decode_answer((await node.propose_envelope(envelope, extensions)).result)
@@ -198,14 +322,16 @@ async def _execute_once(node: Any, command: bytes, extensions: bytes) -> Any:
             raise library.RefusedError(f"propose: the cluster refuses the session: {answer.status.name}")
         return answer
 
-    draw_id = _find("matchengine.service.sessions:draw_session_id")
+    draw_id = _find("matchengine.replication.server.sessions:draw_session_id")
     session = (await ask(sessions.open_envelope("propose", draw_id()))).value
     try:
         answer = await ask(sessions.command_envelope(session, 1, 0, command), extensions)
     finally:
         with contextlib.suppress(library.MatchEngineError):  # then it expires
             await ask(sessions.close_envelope(session))
-    return _find("matchengine.engine:Outcome")(answer.value, _find("matchengine.answers:whole")(answer.payload))
+    return _find("matchengine.replication.contracts.backend:Outcome")(
+        answer.value, _find("matchengine.util.answers:whole")(answer.payload)
+    )
 
 
 # --- arguments, flags and keys -------------------------------------------------------------

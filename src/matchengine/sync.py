@@ -17,13 +17,13 @@ from functools import wraps
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
-from matchengine.client import client as machine
-from matchengine.client import exchange
-from matchengine.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.errors import RefusedError
-from matchengine.machine import Machine
+from matchengine.replication.client import client as machine
+from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.contracts.machine import Machine
 from matchengine.v1 import exchange_pb2
+from matchengine.venue.client import exchange
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
 

@@ -3,8 +3,8 @@
 import shlex
 
 from matchengine.cli.main import main
-from matchengine.engines.native.backup_restore import RestoredBackup
-from matchengine.storage.backup_file import BackupHeader
+from matchengine.replication.backends.native.backup_restore import RestoredBackup
+from matchengine.replication.storage.backup_file import BackupHeader
 
 HEADER = BackupHeader(
     index=7, term=2, state_hash="ab" * 32, time="2026-12-24T00:00:00", level="3.4", node="a", members=("a",)

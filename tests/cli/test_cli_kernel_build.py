@@ -6,7 +6,8 @@ import os
 
 import pytest
 
-from matchengine import __version__, kernel_build
+from matchengine import __version__
+from matchengine.cli import kernel_build
 from matchengine.cli.main import main
 from matchengine.errors import MatchEngineError
 

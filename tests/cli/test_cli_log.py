@@ -13,11 +13,10 @@ from matchengine.exchange.gateway_sessions import SessionAction, SessionChange, 
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
-from matchengine.levels import Levels
-from matchengine.raft.configuration import encode_configuration
-from matchengine.raft.types import Configuration, Entry, EntryType, HardState, Server, Suffrage
-from matchengine.service.instruments import pack_instrument
-from matchengine.sessions import (
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, HardState, Server, Suffrage
+from matchengine.replication.sessions import (
     LastEntry,
     SessionCommand,
     close_envelope,
@@ -32,7 +31,8 @@ from matchengine.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
-from matchengine.storage.storage import open_storage
+from matchengine.replication.storage.storage import open_storage
+from matchengine.venue.server.instruments import pack_instrument
 
 SECRET = 0xDEADBEEF12345678
 MEMBERS = Configuration((Server("a", "h:1"), Server("b", "h:2", Suffrage.NONVOTER)))

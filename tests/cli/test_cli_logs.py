@@ -14,7 +14,7 @@ import pytest
 from matchengine.cli.exits import complain
 from matchengine.cli.logs import log_as, log_to_stderr
 from matchengine.cli.show import console
-from matchengine.printable import json_line, printable
+from matchengine.util.printable import json_line, printable
 
 SOURCES = Path(__file__).resolve().parents[2] / "src" / "matchengine"
 #: A line break, a colour, the same as one byte of Latin-1, text from right to left, and a character beyond 16 bits.

@@ -3,9 +3,9 @@
 import pytest
 
 from matchengine.cli.main import main
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.exchange.client_ids import number_of
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 
 @pytest.fixture

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from matchengine.cli.kernel_build import describe
 from matchengine.cli.main import main
 from matchengine.exchange.layout import MAX_COMMANDS
-from matchengine.kernel_build import describe
-from matchengine.replay.flash import HEADER, MAGIC, RECORD, VERSION
+from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, VERSION
 
 KEYS = [
     "format",

@@ -10,9 +10,9 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.cli.reload import reload_settings
-from matchengine.config import NodeConfig
-from matchengine.engines.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
-from matchengine.security.folder import TlsFolder
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.backends.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
+from matchengine.replication.config import NodeConfig
 
 ROOT = Path(__file__).resolve().parents[2]
 

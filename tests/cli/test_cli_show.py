@@ -13,12 +13,12 @@ from rich.text import Text
 from matchengine.cli.feeds import _shown
 from matchengine.cli.main import main
 from matchengine.cli.show import console, open_order_line, order_table, show_reports
-from matchengine.client.exchange import ExchangeReader
-from matchengine.client.feeds import FeedNodes
-from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.data.archive import ArchiveProgress
-from matchengine.printable import json_line
+from matchengine.util.printable import json_line
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.feeds import FeedNodes
+from matchengine.venue.client.live_books import LiveBook, LiveQueues
 
 
 def test_a_rejection_shows_the_order_as_it_was_sent(capsys):

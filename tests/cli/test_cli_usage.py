@@ -99,7 +99,7 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
 
 @pytest.mark.parametrize("command", ["web", "demo --web 127.0.0.1:1"])
 def test_a_missing_package_is_named(monkeypatch, capsys, command):
-    for name in ("matchengine.web.server", "matchengine.demo.open_market"):
+    for name in ("matchengine.gateways.web.server", "matchengine.tools.demo.open_market"):
         monkeypatch.delitem(sys.modules, name, raising=False)
     monkeypatch.setitem(sys.modules, "uvicorn", None)
     assert main(command.split()) == 3

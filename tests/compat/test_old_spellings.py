@@ -15,8 +15,8 @@ from library_nodes import Cluster
 
 import matchengine
 from matchengine import BUY, ExchangeClient, MachineError, NotLeaderError, Role, compat
-from matchengine.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.raft.ready import SoftState
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.ready import SoftState
 from matchengine.testing.simulator import ExchangeWorkload, Plan, run
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -53,19 +53,24 @@ def test_a_moved_name_is_the_object_of_its_successor(old, new):
 
 def test_a_moved_module_can_be_imported_in_every_way():
     with deprecated("use matchengine.HASHICORP"):
-        assert execute("import matchengine.raft.config\nx = matchengine.raft.config.HASHICORP")["x"].name == "hashicorp"
+        assert (
+            execute("import matchengine.replication.raft.config\nx = matchengine.replication.raft.config.HASHICORP")[
+                "x"
+            ].name
+            == "hashicorp"
+        )
     with deprecated("use matchengine.FAST"):
-        assert execute("from matchengine.raft import config\nx = config.FAST")["x"] is matchengine.FAST
-    with deprecated("matchengine.raft.config."):
-        assert execute("from matchengine.raft.config import *")["Timing"] is matchengine.Timing
+        assert execute("from matchengine.replication.raft import config\nx = config.FAST")["x"] is matchengine.FAST
+    with deprecated("matchengine.replication.raft.config."):
+        assert execute("from matchengine.replication.raft.config import *")["Timing"] is matchengine.Timing
     with deprecated("use matchengine.SnapshotPolicy"):
         assert pickle.loads(b"cmatchengine.node.policy\nSnapshotPolicy\n.") is matchengine.SnapshotPolicy
 
 
 def test_a_whole_package_can_move(monkeypatch):
-    monkeypatch.setitem(compat.MOVED, "matchengine.gone.deep.types", "matchengine.raft.types")
+    monkeypatch.setitem(compat.MOVED, "matchengine.gone.deep.types", "matchengine.replication.raft.types")
     monkeypatch.setattr(matchengine, "gone", None, raising=False)
-    with deprecated("use matchengine.raft.types.Entry"):
+    with deprecated("use matchengine.replication.raft.types.Entry"):
         assert execute("from matchengine.gone.deep.types import Entry")["Entry"] is matchengine.Entry
     for name in ("gone", "gone.deep", "gone.deep.types"):
         del sys.modules[f"matchengine.{name}"]
@@ -74,9 +79,9 @@ def test_a_whole_package_can_move(monkeypatch):
 @pytest.mark.parametrize(
     "line",
     [
-        "import matchengine.raft.configs",
-        "import matchengine.node.nothing",
-        "from matchengine.raft.config import NOTHING",
+        "import matchengine.replication.raft.configs",
+        "import matchengine.replication.node.nothing",
+        "from matchengine.replication.raft.config import NOTHING",
         "from matchengine.client import Nothing",
     ],
 )

@@ -16,7 +16,7 @@ from matchengine.data.archive import ArchivedBooks, ArchivedFeed, Archiver, Feed
 from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.tables import trade_table
 from matchengine.errors import CorruptionError, DataDirError, RefusedError
-from matchengine.storage.files import OsFileSystem
+from matchengine.replication.storage.files import OsFileSystem
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 

@@ -8,11 +8,11 @@ import pyarrow.parquet as pq
 import pytest
 
 from matchengine import data
-from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.local import LocalCluster
-from matchengine.demo.agents import MarketSettings
-from matchengine.demo.market import run_market
 from matchengine.sync import ExchangeReader
+from matchengine.tools.demo.agents import MarketSettings
+from matchengine.tools.demo.market import run_market
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 pytestmark = pytest.mark.integration
 

@@ -11,8 +11,8 @@ import pytest
 
 from matchengine import data
 from matchengine.data.tables import joined, level_table, report_table, trade_table
+from matchengine.gateways.web.candles import INTERVALS, Candles, candle_of
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.web.candles import INTERVALS, Candles, candle_of
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
 #: A Saturday in the last week of a month.

@@ -8,7 +8,7 @@ import pytest
 from matchengine import data
 from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.tables import level_table, order_table, report_table, trade_table
-from matchengine.storage.files import OsFileSystem
+from matchengine.replication.storage.files import OsFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 from missing import require_notebook_packages
 

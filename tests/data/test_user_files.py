@@ -13,8 +13,8 @@ import lz4.frame
 import pyarrow as pa
 import pytest
 
-from matchengine import user_files
-from matchengine.user_files import read_bytes, read_text, read_toml
+from matchengine.util import user_files
+from matchengine.util.user_files import read_bytes, read_text, read_toml
 
 TEXT = 'id = "Zürich"\n' * 20
 

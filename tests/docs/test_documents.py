@@ -11,9 +11,15 @@ from matchengine import Entry, Leveled, Levels
 from matchengine.cli.main import app
 from matchengine.exchange import layout
 from matchengine.exchange.types import Reason
-from matchengine.levels import NEWEST_LIBRARY_LEVEL
-from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.sessions import SessionMachine, command_envelope, decode_answer, open_envelope, raise_levels_envelope
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.replication.sessions import (
+    SessionMachine,
+    command_envelope,
+    decode_answer,
+    open_envelope,
+    raise_levels_envelope,
+)
 
 HOSTILE = [b"", b"x", b"-1", b"1.5", b" 1", b"\xff\xfe", "²".encode(), b"9" * 5000, b"9" * 60_000]
 

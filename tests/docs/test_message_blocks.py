@@ -8,10 +8,10 @@ from tests.docs.page_blocks import run_by
 from command_line import run_here
 from matchengine import Entry
 from matchengine.errors import MachineError, StorageError
-from matchengine.raft.ready import Write
-from matchengine.raft.types import HardState
-from matchengine.state_machine import answers_of
-from matchengine.storage.storage import open_storage
+from matchengine.replication.contracts.state_machine import answers_of
+from matchengine.replication.raft.ready import Write
+from matchengine.replication.raft.types import HardState
+from matchengine.replication.storage.storage import open_storage
 
 
 def test_the_examples_of_style(tmp_path, monkeypatch):

@@ -7,11 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from matchengine.answers import from_chunks
-from matchengine.edge import connection_watch, order_connection
-from matchengine.edge.command_gatherer import CommandGatherer
-from matchengine.edge.order_connection import OrderConnection
-from matchengine.edge.order_frames import (
+from matchengine.replication.contracts.backend import Outcome
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.state_machine import finish
+from matchengine.replication.ingress import connection_watch, order_connection
+from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.ingress.order_connection import OrderConnection
+from matchengine.replication.ingress.order_frames import (
     MAX_REQUEST_LENGTH,
     MAX_RESPONSE_LENGTH,
     PROTOCOL_VERSION,
@@ -21,14 +23,10 @@ from matchengine.edge.order_frames import (
     Open,
     SessionReply,
 )
-from matchengine.edge.session_commands import propose_checked
-from matchengine.edge.slices import SLICE_BYTES
-from matchengine.engine import Outcome
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.levels import Levels
-from matchengine.raft.types import Entry
-from matchengine.service.instruments import pack_instrument
-from matchengine.sessions import (
+from matchengine.replication.ingress.session_commands import propose_checked
+from matchengine.replication.ingress.slices import SLICE_BYTES
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import (
     SessionCommand,
     SessionMachine,
     SessionStatus,
@@ -36,7 +34,9 @@ from matchengine.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
-from matchengine.state_machine import finish
+from matchengine.util.answers import from_chunks
+from matchengine.venue.exchange_machine import ExchangeStateMachine
+from matchengine.venue.server.instruments import pack_instrument
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "protocol.md").read_text()
 SESSION_ID = 0x1122334455667788

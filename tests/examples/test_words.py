@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from matchengine import BusyError, NotLeaderError, RefusedError, StateMachine, StoppedError, UnknownOutcomeError
-from matchengine.engine import Outcome
-from matchengine.raft.types import Entry, EntryType
+from matchengine.replication.contracts.backend import Outcome
+from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.wire.example_pb2 import AddWordRequest, GetWordsRequest
 
 LINES = st.binary(max_size=4).map(lambda word: word.replace(b"\n", b""))

@@ -20,9 +20,9 @@ from matchengine.errors import NewerVersionError
 from matchengine.exchange.layout import MAX_COMMANDS, MAX_INSTRUMENTS, NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Reason
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.raft.types import Entry
-from matchengine.state_machine import Hashable, StateMachine
+from matchengine.replication.contracts.state_machine import Hashable, StateMachine
+from matchengine.replication.raft.types import Entry
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
 ORDER = new(1, BUY, 5, 100)
 MALFORMED = {

@@ -8,8 +8,8 @@ import pytest
 
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.reference_book import ReferenceEngine
-from matchengine.replay import flash
-from matchengine.replay.recorded_answers import RecordedAnswer
+from matchengine.tools.replay import flash
+from matchengine.tools.replay.recorded_answers import RecordedAnswer
 
 #: As published with the data.
 HASHES = {

@@ -30,9 +30,9 @@ from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, OrdType, Reason
-from matchengine.exchange_machine import ExchangeStateMachine, RecordedExchange
-from matchengine.raft.types import Entry
-from matchengine.state_machine import finish
+from matchengine.replication.contracts.state_machine import finish
+from matchengine.replication.raft.types import Entry
+from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 
 NOT_GRANTED = "ACCOUNT_NOT_GRANTED"
 

@@ -11,10 +11,10 @@ from random_batches import random_banded_batch, random_batch, random_unseen_batc
 from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import BATCH_HEADER, few_orders
 from matchengine.exchange.types import A_DAY, MAX_INT64, Reason
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.raft.types import Entry
-from matchengine.sessions import SessionMachine, command_envelope, open_envelope
-from matchengine.state_machine import finish
+from matchengine.replication.contracts.state_machine import finish
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionMachine, command_envelope, open_envelope
+from matchengine.venue.exchange_machine import RecordedExchange
 
 
 class Pair:

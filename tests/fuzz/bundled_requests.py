@@ -7,8 +7,8 @@ import asyncio
 import grpc
 from google.protobuf.message import DecodeError
 
-from matchengine.bundles import BundledStream, BundleError
-from matchengine.compression import compress
+from matchengine.replication.transport.bundles import BundledStream, BundleError
+from matchengine.util.compression import compress
 from matchengine.v1.exchange_pb2 import SubmitRequest
 
 ALLOWED = (DecodeError, BundleError)

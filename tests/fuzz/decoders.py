@@ -26,19 +26,19 @@ from google.protobuf.message import DecodeError
 from google_crc32c import extend
 
 from matchengine.cli.entry_text import entry_text
-from matchengine.client.leader_finder import parse_addresses
-from matchengine.edge import order_frames
-from matchengine.edge.request_errors import InvalidArgumentError
-from matchengine.engines.hashicorp import bridge_frames as bridge
 from matchengine.errors import CorruptionError, DataDirError, EngineError, InputError, NewerVersionError
 from matchengine.exchange import layout
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.levels import NEWEST_LIBRARY_LEVEL, Levels
-from matchengine.raft.configuration import decode_configuration, encode_configuration
-from matchengine.raft.messages import (
+from matchengine.replication.auth.identity import parse_identity
+from matchengine.replication.backends.hashicorp import bridge_frames as bridge
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.replication.ingress import order_frames
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.raft.configuration import decode_configuration, encode_configuration
+from matchengine.replication.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
     InstallSnapshot,
@@ -50,15 +50,8 @@ from matchengine.raft.messages import (
     TimeoutNow,
     TimeoutNowResponse,
 )
-from matchengine.raft.types import Configuration, Entry, HardState, Server, SnapshotMeta, Suffrage
-from matchengine.replay.flash import HEADER, MAGIC, RECORD, load_flash
-from matchengine.replay.lobster import load_lobster
-from matchengine.replay.order_file import load_orders
-from matchengine.security.identity import parse_identity
-from matchengine.service.batches import check_orders
-from matchengine.service.instruments import pack_instrument
-from matchengine.service.translation import Translator
-from matchengine.sessions import (
+from matchengine.replication.raft.types import Configuration, Entry, HardState, Server, SnapshotMeta, Suffrage
+from matchengine.replication.sessions import (
     LastEntry,
     SessionCommand,
     SessionMachine,
@@ -75,19 +68,26 @@ from matchengine.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
-from matchengine.storage import frames
-from matchengine.storage.backup_file import DIGEST_BYTES as _SHA256
-from matchengine.storage.backup_file import BackupHeader, backup_chunks, read_header, read_state
-from matchengine.storage.data_dir import DataDir
-from matchengine.storage.files import Fuse
-from matchengine.storage.log_end import LogEnd
-from matchengine.storage.peers_json import parse_peers
-from matchengine.storage.segment import Segment, segment_path
-from matchengine.storage.snapshot_file import SnapshotReader, SnapshotWriter
-from matchengine.storage.stable import StableFile
+from matchengine.replication.storage import frames
+from matchengine.replication.storage.backup_file import DIGEST_BYTES as _SHA256
+from matchengine.replication.storage.backup_file import BackupHeader, backup_chunks, read_header, read_state
+from matchengine.replication.storage.data_dir import DataDir
+from matchengine.replication.storage.files import Fuse
+from matchengine.replication.storage.log_end import LogEnd
+from matchengine.replication.storage.peers_json import parse_peers
+from matchengine.replication.storage.segment import Segment, segment_path
+from matchengine.replication.storage.snapshot_file import SnapshotReader, SnapshotWriter
+from matchengine.replication.storage.stable import StableFile
+from matchengine.replication.transport import wire
 from matchengine.testing.simulated_files import SimulatedFileSystem
-from matchengine.transport import wire
+from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, load_flash
+from matchengine.tools.replay.lobster import load_lobster
+from matchengine.tools.replay.order_file import load_orders
 from matchengine.v1 import exchange_pb2
+from matchengine.venue.exchange_machine import ExchangeStateMachine
+from matchengine.venue.server.batches import check_orders
+from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.translation import Translator
 from matchengine.wire import raft_transport_pb2 as pb
 
 #: Files are asked for with a directory that is there.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 
-from matchengine.fix.acceptor import FixConnection
-from matchengine.fix.codec import MAX_BODY_BYTES, Decoder, frame, pack
-from matchengine.fix.fix_session import SECOND, FixSession
-from matchengine.fix.messages import DICTIONARY
-from matchengine.fix.orders import command_of, plain_request
-from matchengine.fix.settings import SessionSettings
-from matchengine.fix.times import format_time
+from matchengine.gateways.fix.acceptor import FixConnection
+from matchengine.gateways.fix.codec import MAX_BODY_BYTES, Decoder, frame, pack
+from matchengine.gateways.fix.fix_session import SECOND, FixSession
+from matchengine.gateways.fix.messages import DICTIONARY
+from matchengine.gateways.fix.orders import command_of, plain_request
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.times import format_time
 
 _NOW = 1_800_000_000 * SECOND
 _TIME = format_time(_NOW)

@@ -19,8 +19,8 @@ from matchengine.exchange.gateway_sessions import (
 )
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.raft.types import Entry
-from matchengine.sessions import command_envelope
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import command_envelope
 
 _TIME = 100
 _ORDER = layout.COMMAND.pack(ord("D"), 1, 18, 0, 1, 1, 0, FIRST_TEXT, 0, 90, 10)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from google.protobuf.message import DecodeError
 
-from matchengine.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.layout import REPORT, TRADE
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 
 ALLOWED = (DecodeError, ValueError)
 _ACME = pb.Instrument(instrument=1, symbol="ACME", tick_size="0.05", lot_size="10")

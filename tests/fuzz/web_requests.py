@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from matchengine.web.api_errors import ApiError
-from matchengine.web.connection import parse_request
-from matchengine.web.order_requests import new_order
-from matchengine.web.parameters import Parameters, parse_form
-from matchengine.web.request_connection import texts_of
-from matchengine.web.signatures import ApiKey, authenticate, payloads_of, sign, unsigned
-from matchengine.web.stream_names import parse_stream
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.connection import parse_request
+from matchengine.gateways.web.order_requests import new_order
+from matchengine.gateways.web.parameters import Parameters, parse_form
+from matchengine.gateways.web.request_connection import texts_of
+from matchengine.gateways.web.signatures import ApiKey, authenticate, payloads_of, sign, unsigned
+from matchengine.gateways.web.stream_names import parse_stream
 
 ALLOWED = (ApiError,)
 FORMS = (

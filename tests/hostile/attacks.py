@@ -22,22 +22,22 @@ from contextlib import aclosing, asynccontextmanager, suppress
 import grpc
 import msgspec
 
-from matchengine.bundles import MAX_MESSAGES
-from matchengine.client.exchange import ExchangeClient
-from matchengine.compression import compress
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_COMMANDS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
-from matchengine.runtime.connection_limit import allow_files
-from matchengine.security.contexts import client_context
-from matchengine.security.folder import TlsFolder
-from matchengine.security.identity import ANY_NODE, AccessRole
-from matchengine.security.method_roles import _METHODS
+from matchengine.replication.admission.connection_limit import allow_files
+from matchengine.replication.auth.contexts import client_context
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.identity import ANY_NODE, AccessRole
+from matchengine.replication.auth.method_roles import _METHODS
+from matchengine.replication.transport.bundles import MAX_MESSAGES
+from matchengine.util.compression import compress
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.wire.raft_admin_pb2 import AddNonvoterRequest, SnapshotRequest
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 

@@ -23,11 +23,11 @@ from pathlib import Path
 from attacks import ATTACKS, ON_LARGE_BOOK, Target, fill_book
 from trading import attacker, observe
 
-from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import MatchEngineError
-from matchengine.security.authority import found_authority
-from matchengine.security.identity import AccessRole, Identity
+from matchengine.replication.auth.authority import found_authority
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 COMMAND = (sys.executable, Path(__file__).with_name("skewed_node.py"), "node", "--bootstrap", "--id", "a")
 IDLE_PRIORITY = ("chrt", "--idle", "0")

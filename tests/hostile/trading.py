@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 from attacks import Target
 
-from matchengine.client.exchange import BUY, ExchangeClient
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 ATTACKS = Path(__file__).with_name("attacks.py")
 PAUSE_S = 0.01

@@ -69,7 +69,11 @@ def test_modules_that_pages_name_are_public():
 
 @pytest.mark.parametrize(
     "line",
-    ["import matchengine.raft", "from matchengine.raft.types import Entry", "from matchengine.service import strict"],
+    [
+        "import matchengine.replication.raft",
+        "from matchengine.replication.raft.types import Entry",
+        "from matchengine.service import strict",
+    ],
 )
 def test_a_private_name_would_be_noticed(line):
     assert private(line)

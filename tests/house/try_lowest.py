@@ -19,11 +19,11 @@ TESTS = (
     "tests/examples/test_words.py",
     "tests/integration/test_node_command.py",
     "tests/monitoring",
-    "tests/security/test_cert_command.py",
-    "tests/security/test_web_connections.py",
-    "tests/service/test_health_and_reflection.py",
-    "tests/web/test_web_command.py",
-    "tests/web/test_web_gateway.py",
+    "tests/replication/auth/test_cert_command.py",
+    "tests/replication/auth/test_web_connections.py",
+    "tests/venue/server/test_health_and_reflection.py",
+    "tests/gateways/web/test_web_command.py",
+    "tests/gateways/web/test_web_gateway.py",
 )
 
 

@@ -20,7 +20,7 @@ PROGRAM = """
 import asyncio
 from pathlib import Path
 
-from matchengine.client.exchange import BUY, SELL, ExchangeClient
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.cluster.local import LocalCluster
 
 async def trade():

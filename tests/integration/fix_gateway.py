@@ -8,9 +8,9 @@ import signal
 import sys
 
 from fix_client import FixClient
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, free_addresses
+from matchengine.venue.client.exchange import ExchangeClient
 
 
 class FixGateway(ChildProcess):

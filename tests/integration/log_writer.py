@@ -11,11 +11,11 @@ from pathlib import Path
 import msgspec
 from play_entries import Played
 
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.raft.types import Entry
-from matchengine.sessions import ENVELOPE, SessionLimits, SessionMachine, SessionStatus, decode_answer
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import ENVELOPE, SessionLimits, SessionMachine, SessionStatus, decode_answer
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.workloads import ExchangeWorkload
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
 SCRIPT = Path(__file__).with_name("play_entries.py")
 LIMITS = {"sessions": 6, "answers_per_session": 8, "answer_bytes_per_session": 6_000, "answer_bytes": 20_000}

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import sys
+import warnings
 
 import msgspec
 
-from matchengine.raft.types import Entry
-from matchengine.sessions import SessionLimits, SessionMachine
+# The places that older programs have.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from matchengine.raft.types import Entry
+    from matchengine.sessions import SessionLimits, SessionMachine
 
-try:
-    from matchengine.exchange_machine import ExchangeStateMachine
-except ImportError:  # an older program has it in another module
-    from matchengine.exchange.state_machine import ExchangeStateMachine
+    try:
+        from matchengine.exchange_machine import ExchangeStateMachine
+    except ImportError:
+        from matchengine.exchange.state_machine import ExchangeStateMachine
 
 
 class Request(msgspec.Struct):

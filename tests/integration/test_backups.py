@@ -10,10 +10,10 @@ import pytest
 from tests.docs.page_blocks import run_by
 from tests.integration.conftest import COMMAND, ENVIRONMENT
 
-from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import WrongClusterError
-from matchengine.fix.reports import exec_id
+from matchengine.gateways.fix.reports import exec_id
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from matchengine import sync
-from matchengine.client.exchange import BUY, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

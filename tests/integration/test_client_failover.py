@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import MAX_BATCH_BYTES
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

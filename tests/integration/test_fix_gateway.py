@@ -12,9 +12,9 @@ import pytest
 from fix_gateway import FixGateway, leader_of, run
 from tests.docs.page_blocks import run_by
 
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
-from matchengine.fix.times import format_time
+from matchengine.gateways.fix.times import format_time
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

@@ -5,9 +5,9 @@ from contextlib import aclosing
 
 import pytest
 
-from matchengine.client import feeds
-from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client import feeds
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

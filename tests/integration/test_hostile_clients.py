@@ -18,10 +18,10 @@ import pytest
 from attacks import ATTACKS, PREFACE, SETTINGS, Target, frame, incomplete_call
 from trading import attacker, observe
 
-from matchengine.client.exchange import BUY, ExchangeClient
 from matchengine.cluster.processes import free_addresses
-from matchengine.grpc_endpoints import service_channel
-from matchengine.runtime.connection_limit import allow_files
+from matchengine.replication.admission.connection_limit import allow_files
+from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 pytestmark = pytest.mark.integration
 

@@ -5,12 +5,12 @@ import asyncio
 import pytest
 
 from matchengine import Client, Node, NodeConfig
-from matchengine.client.exchange import ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_COMMANDS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient
 
 pytestmark = pytest.mark.integration
 

@@ -8,7 +8,7 @@ import pytest
 from log_writer import LIMITS, Writer, assert_equal, old
 from play_entries import Request, play
 
-from matchengine.sessions import SessionStatus, decode_answer
+from matchengine.replication.sessions import SessionStatus, decode_answer
 
 pytestmark = pytest.mark.integration
 

@@ -8,8 +8,8 @@ import pytest
 from log_writer import LIMITS, OPEN, Writer, assert_equal, old
 from play_entries import Request, play
 
-from matchengine.levels import Levels
-from matchengine.sessions import (
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.sessions import (
     ENVELOPE,
     EnvelopeKind,
     LastEntry,

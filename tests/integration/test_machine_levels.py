@@ -13,8 +13,8 @@ from test_level_1 import Writer1
 
 from matchengine.exchange.layout import ANSWER_HEADER, REPORT
 from matchengine.exchange.types import Reason
-from matchengine.levels import Levels
-from matchengine.sessions import decode_answer, raise_levels_envelope
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.sessions import decode_answer, raise_levels_envelope
 
 pytestmark = pytest.mark.integration
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from matchengine.client.rejections import RejectionFacts, explain_listing, explain_rejection
 from matchengine.exchange.types import Reason
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.rejections import RejectionFacts, explain_listing, explain_rejection
 
 pytestmark = pytest.mark.integration
 

@@ -18,18 +18,18 @@ import msgspec
 import pytest
 from fleet import Fleet, VersionedNode
 
-from matchengine.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.levels import Levels, newest_levels
+from matchengine.replication.contracts.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
 pytestmark = pytest.mark.integration
 

@@ -10,11 +10,11 @@ from typing import Self
 import grpc
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.config import NodeConfig
-from matchengine.raft.configuration import encode_configuration
-from matchengine.raft.settings import Timing
-from matchengine.raft.types import Configuration, Entry, Server
-from matchengine.runtime.raft_node import RaftNode
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.settings import Timing
+from matchengine.replication.raft.types import Configuration, Entry, Server
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import (
     RaftTransportServicer,

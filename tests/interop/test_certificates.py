@@ -12,20 +12,20 @@ from pathlib import Path
 import grpc
 import pytest
 from library_nodes import PATIENCE_S
-from tests.security.conftest import authority_module, certificates  # noqa: F401 - fixtures
+from tests.replication.auth.conftest import authority_module, certificates  # noqa: F401 - fixtures
 
 from matchengine import HASHICORP, ExchangeClient
-from matchengine.client.admin import Admin
-from matchengine.client.channel_pool import Channels
-from matchengine.client.exchange import BUY
 from matchengine.cluster.processes import free_addresses
-from matchengine.config import NodeConfig
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.grpc_endpoints import peer_channel, service_channel
-from matchengine.runtime.raft_node import RaftNode
-from matchengine.security.folder import TlsFolder
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.grpc_endpoints import peer_channel, service_channel
 from matchengine.service import exchange_services, serve
-from matchengine.sessions import SessionMachine
+from matchengine.venue.client.exchange import BUY
+from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.wire import raft_admin_pb2 as admin
 from matchengine.wire.example_pb2 import AddWordRequest, GetWordsRequest
 from matchengine.wire.example_pb2_grpc import ExampleStub

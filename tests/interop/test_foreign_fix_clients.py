@@ -13,9 +13,9 @@ from fix_gateway import history_of, leader_of, run
 from tests.docs.page_blocks import run_by
 
 from go_programs import module_folder
-from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
-from matchengine.fix.codec import frame, pack
-from matchengine.fix.times import format_time
+from matchengine.gateways.fix.codec import frame, pack
+from matchengine.gateways.fix.times import format_time
+from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
 
 pytestmark = pytest.mark.integration

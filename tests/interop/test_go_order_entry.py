@@ -6,8 +6,8 @@ import json
 import pytest
 from words_cluster import PATIENCE_S
 
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.integration
 

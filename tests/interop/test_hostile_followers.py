@@ -10,8 +10,8 @@ import pytest
 from scripted_peers import PATIENCE_S, TERM, ScriptedPeer, Victim, header, until
 
 from matchengine.errors import UnknownOutcomeError
-from matchengine.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.raft.types import Configuration, Role, Server
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.types import Configuration, Role, Server
 from matchengine.wire import raft_transport_pb2 as pb
 
 pytestmark = pytest.mark.integration

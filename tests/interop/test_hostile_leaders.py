@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator
 import pytest
 from scripted_peers import OTHER, PATIENCE_S, TERM, Victim, header, refusal, until
 
-from matchengine.raft.configuration import encode_configuration
-from matchengine.raft.types import Role
-from matchengine.storage.storage import Storage
-from matchengine.transport import inbound
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.types import Role
+from matchengine.replication.storage.storage import Storage
+from matchengine.replication.transport import inbound
 from matchengine.wire import raft_transport_pb2 as pb
 
 pytestmark = pytest.mark.integration

@@ -9,8 +9,8 @@ import grpc
 import pytest
 from scripted_peers import BOSS, OTHER, PATIENCE_S, TERM, Victim, header, refusal, until
 
-from matchengine.raft.configuration import encode_configuration
-from matchengine.raft.types import Configuration, Role, Server, Suffrage
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.types import Configuration, Role, Server, Suffrage
 from matchengine.wire import raft_transport_pb2 as pb
 
 pytestmark = pytest.mark.integration

@@ -12,8 +12,8 @@ from zoneinfo import ZoneInfo
 import pytest
 from fix_gateway import FixGateway, history_of, leader_of, run
 
-from matchengine.client.exchange import SELL, ExchangeClient, ExchangeReader
-from matchengine.fix.codec import Decoder
+from matchengine.gateways.fix.codec import Decoder
+from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]

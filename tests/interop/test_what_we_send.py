@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import chaos
 import msgspec
 import pytest
 from solo import Bench
 
-import chaos
 from cluster import Cluster, SimServer
-from matchengine.raft import leadership, replication
-from matchengine.raft.messages import (
+from matchengine.replication.raft import leadership, replication
+from matchengine.replication.raft.messages import (
     Answered,
     AppendEntries,
     AppendEntriesResponse,
@@ -28,11 +28,11 @@ from matchengine.raft.messages import (
     RequestVoteResponse,
     Response,
 )
-from matchengine.raft.progress import Progress
-from matchengine.raft.proposals import Command
-from matchengine.raft.types import MAX_ENTRY_BYTES, Entry
-from matchengine.raft.writes import Writes
-from matchengine.transport import wire
+from matchengine.replication.raft.progress import Progress
+from matchengine.replication.raft.proposals import Command
+from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry
+from matchengine.replication.raft.writes import Writes
+from matchengine.replication.transport import wire
 from matchengine.wire import raft_transport_pb2 as pb
 
 SEEDS = range(6)

@@ -15,8 +15,8 @@ from pathlib import Path
 import grpc
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.raft.types import EntryType
-from matchengine.storage.storage import open_storage
+from matchengine.replication.raft.types import EntryType
+from matchengine.replication.storage.storage import open_storage
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.wire import raft_admin_pb2 as admin

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from matchengine import NodeConfig
 from matchengine.cli.loop import run
-from matchengine.raft.settings import HASHICORP
-from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.runtime.raft_node import RaftNode
-from matchengine.runtime.run_node import run_node
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.host.run_node import run_node
+from matchengine.replication.raft.settings import HASHICORP
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.service import serve
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "words.py"

@@ -8,11 +8,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.config import NodeConfig
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.runtime.raft_node import RaftNode
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, serve
-from matchengine.sessions import SessionMachine
+from matchengine.venue.exchange_machine import RecordedExchange
 
 PATIENCE_S = 120
 

@@ -9,15 +9,15 @@ from msgspec.structs import replace
 from prometheus_tools import samples
 
 from matchengine import ExchangeClient
-from matchengine.engines.native import native_engine
-from matchengine.engines.native.measured_network import MeasuredNetwork
-from matchengine.raft.messages import AppendEntries
-from matchengine.raft.progress import Mode
-from matchengine.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.raft.status import PeerStatus
-from matchengine.raft.types import Configuration, Entry, Server, Suffrage
-from matchengine.service.metrics import MetricsPage, _failure_tolerance
-from matchengine.sessions.envelopes import open_envelope
+from matchengine.replication.backends.native import native_engine
+from matchengine.replication.backends.native.measured_network import MeasuredNetwork
+from matchengine.replication.raft.messages import AppendEntries
+from matchengine.replication.raft.progress import Mode
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.status import PeerStatus
+from matchengine.replication.raft.types import Configuration, Entry, Server, Suffrage
+from matchengine.replication.server.metrics import MetricsPage, _failure_tolerance
+from matchengine.replication.sessions.envelopes import open_envelope
 
 
 async def until(node, holds):

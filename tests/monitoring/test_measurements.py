@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from matchengine.engine import Failure, Outcome
 from matchengine.errors import NotLeaderError
-from matchengine.histogram import BOUNDS_S, Histogram
-from matchengine.raft.ready import SoftState
-from matchengine.raft.types import Role
-from matchengine.runtime import measurements
-from matchengine.runtime.measurements import AnswersCheck, MeasuredMachine, Measurements
-from matchengine.state_machine import Expanding
+from matchengine.replication.contracts.backend import Failure, Outcome
+from matchengine.replication.contracts.state_machine import Expanding
+from matchengine.replication.host import measurements
+from matchengine.replication.host.measurements import AnswersCheck, MeasuredMachine, Measurements
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.types import Role
+from matchengine.util.histogram import BOUNDS_S, Histogram
 
 MINUTE = 60 * 10**9
 LOG = [(minute * MINUTE + second, b"%d.%d" % (minute, second)) for minute in range(1, 6) for second in (0, 7, 59)]

@@ -10,9 +10,9 @@ from prometheus_tools import samples
 
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.errors import BusyError, RefusedError
-from matchengine.service import metrics as metrics_module
-from matchengine.service import metrics_port
-from matchengine.service.metrics import MetricsPage
+from matchengine.replication.server import metrics as metrics_module
+from matchengine.replication.server import metrics_port
+from matchengine.replication.server.metrics import MetricsPage
 from matchengine.v1 import exchange_pb2 as pb
 
 

@@ -9,7 +9,7 @@ import subprocess
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_tools import ROOT, prometheus_tool
 
-from matchengine.service.metrics import MetricsPage
+from matchengine.replication.server.metrics import MetricsPage
 
 ALERTS = ROOT / "ops" / "alerts.yml"
 DASHBOARD = ROOT / "ops" / "grafana.json"

@@ -44,13 +44,13 @@ class Part(NamedTuple):
 
 
 PARTS = {
-    "raft": Part("src/matchengine/raft", ("tests/raft",), 50),
-    "replica": Part("src/matchengine/replica", ("tests/replica",), 30),
-    "storage": Part("src/matchengine/storage", ("tests/storage",), 40),
-    "sessions": Part("src/matchengine/sessions", ("tests/sessions",), 30),
+    "raft": Part("src/matchengine/replication/raft", ("tests/replication/raft",), 50),
+    "replica": Part("src/matchengine/replication/replica", ("tests/replication/replica",), 30),
+    "storage": Part("src/matchengine/replication/storage", ("tests/replication/storage",), 40),
+    "sessions": Part("src/matchengine/replication/sessions", ("tests/replication/sessions",), 30),
     "exchange": Part("src/matchengine/exchange", ("tests/exchange",), 50),
     "kernel": Part("src/matchengine/exchange/kernel", ("tests/exchange/test_random_batches.py", "tests/exchange"), 60),
-    "client": Part("src/matchengine/client", ("tests/client", "tests/service"), 30),
+    "client": Part("src/matchengine/replication/client", ("tests/replication/client", "tests/venue/server"), 30),
 }
 
 #: The tests compare the exchange with this code; nodes do not run it.

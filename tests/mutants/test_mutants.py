@@ -59,7 +59,7 @@ def test_mistakes_without_effect_could_still_be_made_and_are_passed_over() -> No
 
 
 def test_a_mistake_survives_where_no_test_looks_at_it(tmp_path: Path) -> None:
-    part = Part("src/matchengine/raft", ("tests/raft/test_configuration_codec.py",), 10_000)
+    part = Part("src/matchengine/replication/raft", ("tests/replication/raft/test_configuration_codec.py",), 10_000)
     by_file = {Path(mutant.file).stem: mutant for mutant in mutants_of(part)}
     tried = [by_file["configuration"], by_file["transfer"]]
     assert [*Campaign(tmp_path, 1).survivors(part, tried)] == [(tried[0], False), (tried[1], True)]

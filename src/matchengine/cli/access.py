@@ -14,13 +14,13 @@ from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
 from matchengine.cli.show import console, to_json
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.errors import RefusedError
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, AccountRange
-from matchengine.printable import json_line, printable
-from matchengine.security.identity import AccessRole, Identity
+from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.web.keys import issue_key, read_keys, remove_key
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 app = App(
     name="access",

@@ -11,9 +11,9 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.client.arguments import LimitArguments
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import LimitArguments
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 app = App(name="account", help="Limit accounts, and show what they have traded.", result_action="return_value")
 

@@ -14,8 +14,8 @@ from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
-from matchengine.printable import json_line
-from matchengine.user_files import expand_home
+from matchengine.util.printable import json_line
+from matchengine.util.user_files import expand_home
 
 if TYPE_CHECKING:
     from matchengine.data.archive import ArchiveProgress

@@ -9,18 +9,18 @@ from typing import BinaryIO
 from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.client.admin import Admin
-from matchengine.client.backup import fetch_backup
-from matchengine.client.channel_pool import Channels
-from matchengine.client.cluster_check import learn_cluster
-from matchengine.client.leader_finder import parse_addresses
-from matchengine.client.waiting import waiting
-from matchengine.config import NodeConfig
-from matchengine.engines.native.backup_restore import restore_backup
-from matchengine.exchange_machine import ExchangeStateMachine
-from matchengine.printable import printable
-from matchengine.sessions import SessionMachine
-from matchengine.storage.backup_file import BackupHeader, write_backup
+from matchengine.replication.backends.native.backup_restore import restore_backup
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.backup import fetch_backup
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.cluster_check import learn_cluster
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.waiting import waiting
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.storage.backup_file import BackupHeader, write_backup
+from matchengine.util.printable import printable
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
 _HASH_DIGITS = 8
 

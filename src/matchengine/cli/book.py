@@ -8,8 +8,8 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, ladder, to_json
-from matchengine.client.exchange import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeReader
 
 
 def book(

@@ -12,12 +12,12 @@ from rich.table import Table
 from matchengine.cli.exits import Exit, missing_package
 from matchengine.cli.options import Json, Tls, whole
 from matchengine.cli.show import console
-from matchengine.config import check_address
 from matchengine.errors import RefusedError
-from matchengine.printable import json_line
-from matchengine.security.folder import CERTIFICATE, TlsFolder, day, read_credentials
-from matchengine.security.identity import AccessRole, Identity
-from matchengine.security.probe import probe
+from matchengine.replication.auth.folder import CERTIFICATE, TlsFolder, day, read_credentials
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.auth.probe import probe
+from matchengine.replication.config import check_address
+from matchengine.util.printable import json_line
 
 if TYPE_CHECKING:
     from types import ModuleType
@@ -33,7 +33,7 @@ app = App(name="cert", help="Make and check the certificates for `--tls`.", resu
 
 def _authority() -> ModuleType:
     try:
-        from matchengine.security import authority  # noqa: PLC0415 - optional
+        from matchengine.replication.auth import authority  # noqa: PLC0415 - optional
     except ImportError as error:
         raise missing_package(error, "tls") from error
     return authority

@@ -9,16 +9,16 @@ from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.chaos.engine_choice import engines_named
-from matchengine.chaos.run import Options, run_chaos
-from matchengine.chaos.sandbox import run_inside, what_is_missing
-from matchengine.chaos.schedule import LANES, lanes_named
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
-from matchengine.engine import EngineName
-from matchengine.printable import json_line
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.tools.chaos.engine_choice import engines_named
+from matchengine.tools.chaos.run import Options, run_chaos
+from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
+from matchengine.tools.chaos.schedule import LANES, lanes_named
+from matchengine.util.printable import json_line
 
 _HIDDEN = Parameter(negative="", show=False)
 _ALL_FAULTS: Final = ",".join(lane.name for lane in LANES)

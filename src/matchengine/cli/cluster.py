@@ -16,15 +16,15 @@ from matchengine.cli.loop import run
 from matchengine.cli.member_troubles import has_wrong_clock, is_new, troubles_of
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console
-from matchengine.client.admin import Admin
-from matchengine.client.channel_pool import Channels
-from matchengine.client.leader_finder import parse_addresses
-from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, look
-from matchengine.client.server_role import MemberRole
-from matchengine.client.waiting import waiting
 from matchengine.errors import NoLeaderError, cluster_name
-from matchengine.levels import Levels
-from matchengine.printable import json_line, printable
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, look
+from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.waiting import waiting
+from matchengine.replication.contracts.levels import Levels
+from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
 
 _PATIENCE_S: Final = 10.0

@@ -8,8 +8,8 @@ from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
 from matchengine.cluster.local import ClusterEngine
-from matchengine.demo.demonstration import run_demo
-from matchengine.demo.screen import screen
+from matchengine.tools.demo.demonstration import run_demo
+from matchengine.tools.demo.screen import screen
 
 _BEGIN = "starting three nodes ..."
 
@@ -54,7 +54,7 @@ def demo(
             return Exit.USAGE
     if web:
         try:
-            from matchengine.demo.open_market import run_open_market  # noqa: PLC0415 - its packages are optional
+            from matchengine.tools.demo.open_market import run_open_market  # noqa: PLC0415 - its packages are optional
         except ModuleNotFoundError as error:
             raise missing_package(error, "web") from error
         print(_BEGIN, flush=True)

@@ -21,9 +21,9 @@ from matchengine.exchange.layout import (
     VERSION,
 )
 from matchengine.exchange.types import CommandType, Side
-from matchengine.raft.configuration import decode_configuration
-from matchengine.raft.types import Entry, EntryType, Suffrage
-from matchengine.sessions.envelopes import (
+from matchengine.replication.raft.configuration import decode_configuration
+from matchengine.replication.raft.types import Entry, EntryType, Suffrage
+from matchengine.replication.sessions.envelopes import (
     ENVELOPE,
     LAST_ENTRY,
     LEVELS_VERSION,
@@ -31,8 +31,8 @@ from matchengine.sessions.envelopes import (
     SessionCommand,
     decode_compressed,
 )
-from matchengine.sessions.gathered import decode_commands
-from matchengine.sessions.keyed import split_key
+from matchengine.replication.sessions.gathered import decode_commands
+from matchengine.replication.sessions.keyed import split_key
 
 _SHOWN_BYTES: Final = 60
 _SIDES: Final = {side.value: side.name.lower() for side in Side}

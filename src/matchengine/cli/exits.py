@@ -13,7 +13,7 @@ from importlib import metadata
 from typing import Final, ParamSpec, TextIO
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.printable import printable_lines
+from matchengine.util.printable import printable_lines
 
 P = ParamSpec("P")
 _STDERR: Final = 2

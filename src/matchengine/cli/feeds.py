@@ -27,9 +27,9 @@ from matchengine.cli.show import (
     to_json,
     trade_line,
 )
-from matchengine.client.exchange import ExchangeReader
-from matchengine.client.live_books import LiveBook, LiveQueues
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.live_books import LiveBook, LiveQueues
 
 #: Title, header and borders of a book.
 _LINES_AROUND: Final = 6

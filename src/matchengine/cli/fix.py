@@ -13,11 +13,11 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.logs import log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.config import check_address, is_loopback
 from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
-from matchengine.fix.gateway import FixGateway, GatewayConfig
-from matchengine.fix.settings import MAX_ACCOUNT, SessionSettings
-from matchengine.fix.settings_file import read_sessions
+from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
+from matchengine.gateways.fix.settings import MAX_ACCOUNT, SessionSettings
+from matchengine.gateways.fix.settings_file import read_sessions
+from matchengine.replication.config import check_address, is_loopback
 
 #: New objects between two collections.  With Python's 700, the messages under way are visited again and again.
 _GC_THRESHOLD: Final = 50_000

@@ -9,9 +9,9 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.fix.session_log import MUST_RESET
+from matchengine.gateways.fix.session_log import MUST_RESET
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 app = App(name="fix-session", help="List and forget the sessions of FIX clients.", result_action="return_value")
 

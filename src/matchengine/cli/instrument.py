@@ -12,9 +12,9 @@ from matchengine.cli.instrument_rules import set_, status
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.client.rejections import explain_listing
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.rejections import explain_listing
 
 app = App(name="instrument", help="Create, change, list and rule instruments.", result_action="return_value")
 app.command(set_, name="set")

@@ -13,9 +13,9 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, to_json
-from matchengine.client.arguments import RuleArguments
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import RuleArguments
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 _SECOND_NS: Final = 10**9
 _DAY_S: Final = 86_400

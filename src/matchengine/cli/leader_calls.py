@@ -7,13 +7,13 @@ from typing import TypeVar
 
 import grpc
 
-from matchengine.client.admin import Admin
-from matchengine.client.channel_pool import Channels
-from matchengine.client.grpc_calls import failure_text
-from matchengine.client.leader_finder import LeaderFinder, parse_addresses
-from matchengine.client.session import TIMEOUT_S
-from matchengine.client.waiting import waiting
 from matchengine.errors import MatchEngineError
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.grpc_calls import failure_text
+from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses
+from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.client.waiting import waiting
 
 T = TypeVar("T")
 

@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, Literal
 
-from matchengine.printable import json_line, printable, printable_lines
+from matchengine.util.printable import json_line, printable, printable_lines
 
 if TYPE_CHECKING:
-    from matchengine.runtime.raft_node import RaftNode
+    from matchengine.replication.host.raft_node import RaftNode
 
 LogForm = Literal["text", "json"]
 #: A named field in the text of an event, as logging has it.

@@ -15,7 +15,7 @@ from matchengine.cli.exits import complain
 
 T = TypeVar("T")
 
-_WAITING: Final = logging.getLogger("matchengine.client.waiting")
+_WAITING: Final = logging.getLogger("matchengine.replication.client.waiting")
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:

@@ -12,7 +12,7 @@ from matchengine.cli.exits import Exit, explained
 
 def _version() -> str:
     from matchengine import __version__  # noqa: PLC0415 - it reads the metadata of the package
-    from matchengine.kernel_build import describe  # noqa: PLC0415 - it loads the engine
+    from matchengine.cli.kernel_build import describe  # noqa: PLC0415 - it loads the engine
 
     return f"{__version__} (kernel: {describe()})"
 

@@ -10,10 +10,10 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
-from matchengine.demo.agents import AGENTS, MIN_COMMANDS, MarketSettings
-from matchengine.demo.market import MarketResult, run_market
 from matchengine.exchange.grants import LAST_ACCOUNT
-from matchengine.printable import json_line
+from matchengine.tools.demo.agents import AGENTS, MIN_COMMANDS, MarketSettings
+from matchengine.tools.demo.market import MarketResult, run_market
+from matchengine.util.printable import json_line
 
 
 def market(

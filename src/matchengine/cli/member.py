@@ -10,12 +10,12 @@ from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
-from matchengine.client.admin import Admin
-from matchengine.client.joining import Joining
-from matchengine.client.session import TIMEOUT_S
-from matchengine.config import check_address, check_reachable
 from matchengine.errors import RefusedError
-from matchengine.printable import printable
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.joining import Joining
+from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.config import check_address, check_reachable
+from matchengine.util.printable import printable
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 app = App(name="member", help="Add a node to a cluster, remove one, or list its members.", result_action="return_value")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from matchengine.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage
-from matchengine.client.server_role import MemberRole
-from matchengine.replica.clock_comparison import is_wrong, offset_text
-from matchengine.security.expiry import CertificateExpiry
-from matchengine.security.identity import AccessRole, Identity
+from matchengine.replication.auth.expiry import CertificateExpiry
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage
+from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 
 #: Where ``ops/alerts.yml`` has limits as well, they are the same.
 SLOW_SYNC_US: Final = 100_000

@@ -10,21 +10,22 @@ from typing import Annotated, Final, Literal
 from cyclopts import App, Parameter
 
 from matchengine.cli.exits import Exit
+from matchengine.cli.kernel_build import describe, require_fresh
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.reload import reload_settings
 from matchengine.cli.serving import run_process
 from matchengine.cli.settings import Variables, as_toml, settings_file
-from matchengine.config import COUNTS, ENGINE_TIMING, NodeConfig, is_loopback
-from matchengine.engine import EngineName
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.feeds.history import HISTORY_BATCHES
-from matchengine.kernel_build import describe, require_fresh
-from matchengine.levels import Levels
-from matchengine.raft.settings import PROFILES
-from matchengine.service import exchange_services, serve
-from matchengine.sessions import SessionMachine
+from matchengine.replication.config import COUNTS, ENGINE_TIMING, NodeConfig, is_loopback
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.raft.settings import PROFILES
+from matchengine.replication.server import serve
+from matchengine.replication.sessions import SessionMachine
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.feeds.history import HISTORY_BATCHES
+from matchengine.venue.server import exchange_services
 
 logger = logging.getLogger(__name__)
 PREFIX: Final = "MATCHENGINE_NODE_"

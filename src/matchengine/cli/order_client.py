@@ -10,13 +10,13 @@ import grpc
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.show import show_reports
-from matchengine.client.channel_pool import Channels
-from matchengine.client.contracts import ATTEMPT_S
-from matchengine.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.client.rejections import explain_rejection, read_facts
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.rejections import explain_rejection, read_facts
 
 
 class OrderClient(ExchangeClient):

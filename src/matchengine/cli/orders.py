@@ -23,8 +23,13 @@ from matchengine.cli.options import (
 )
 from matchengine.cli.order_client import OrderClient
 from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
-from matchengine.client.arguments import OrderTerms
-from matchengine.client.exchange import (
+from matchengine.errors import RefusedError
+from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.types import MAX_INT64
+from matchengine.util.printable import printable
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import OrderTerms
+from matchengine.venue.client.exchange import (
     BUY,
     DAY,
     FOK,
@@ -34,12 +39,7 @@ from matchengine.client.exchange import (
     ExchangeClient,
     ExchangeReader,
 )
-from matchengine.client.rejections import RejectionFacts, explain_rejection
-from matchengine.errors import RefusedError
-from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.types import MAX_INT64
-from matchengine.printable import printable
-from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
 
 _TIMES_IN_FORCE: Final = {
     "gtc": GTC,

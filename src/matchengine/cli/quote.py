@@ -8,8 +8,8 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import to_json
-from matchengine.client.exchange import BUY, SELL, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeReader
 
 
 def quote(

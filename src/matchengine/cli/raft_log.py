@@ -11,9 +11,9 @@ from cyclopts import App
 from matchengine.cli.entry_text import entry_text
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.options import Json, whole
-from matchengine.printable import json_line, printable
-from matchengine.raft.types import Entry
-from matchengine.storage.stopped_log import stopped_log
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.storage.stopped_log import stopped_log
+from matchengine.util.printable import json_line, printable
 
 app = App(name="log", help="Read the log of a node that does not run.", result_action="return_value")
 

@@ -8,16 +8,16 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
-from matchengine.client.session import WINDOW
 from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
-from matchengine.kernel_build import require_fresh
-from matchengine.printable import json_line
-from matchengine.replay.replay import RecordingFormat, ReplayOptions, ReplayResult
-from matchengine.replay.replay import replay as run_replay
-from matchengine.user_files import expand_home
+from matchengine.replication.client.session import WINDOW
+from matchengine.tools.replay.replay import RecordingFormat, ReplayOptions, ReplayResult
+from matchengine.tools.replay.replay import replay as run_replay
+from matchengine.util.printable import json_line
+from matchengine.util.user_files import expand_home
 
 
 def replay(

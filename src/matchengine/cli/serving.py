@@ -7,11 +7,11 @@ from collections.abc import Callable
 from matchengine.cli.exits import Exit, complain, explained
 from matchengine.cli.logs import log_as
 from matchengine.cli.loop import run
-from matchengine.config import NodeConfig
 from matchengine.errors import text_of
-from matchengine.runtime.raft_node import AddServices, RaftNode
-from matchengine.runtime.run_node import run_node
-from matchengine.state_machine import StateMachine
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.host.raft_node import AddServices, RaftNode
+from matchengine.replication.host.run_node import run_node
 
 __all__ = ["explained", "run", "run_process"]
 

@@ -15,8 +15,8 @@ from typing import Final
 from cyclopts import App, ArgumentCollection
 from cyclopts.config import Dict, Env
 
-from matchengine.printable import json_line
-from matchengine.user_files import read_toml
+from matchengine.util.printable import json_line
+from matchengine.util.user_files import read_toml
 
 _FILE_OPTION: Final = "--config"
 _PAIR: Final = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})")

@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from matchengine.printable import json_line, printable
+from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
 
 _EXEC_TYPES: Final = {

@@ -10,14 +10,14 @@ from typing import Final
 import msgspec
 
 from matchengine.cli.exits import Exit
+from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.options import Json, Whole
-from matchengine.kernel_build import require_fresh
-from matchengine.printable import json_line
 from matchengine.testing.simulator.campaign import Campaign, campaign
 from matchengine.testing.simulator.faults import ALL, Fault
 from matchengine.testing.simulator.report import command, failure_report, totals
 from matchengine.testing.simulator.shrink import shrink
 from matchengine.testing.simulator.simulation import DEFAULT_NODES, DEFAULT_STEPS, Plan, Result, named, run
+from matchengine.util.printable import json_line
 
 _LONGEST_S: Final = 7 * 86_400
 _PROGRESS_S: Final = 10.0

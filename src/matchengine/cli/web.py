@@ -10,10 +10,10 @@ from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Tls, WebKeys, whole
-from matchengine.client.leader_finder import parse_addresses
-from matchengine.config import check_address, is_loopback
-from matchengine.web.keys import KeyFile, read_keys
-from matchengine.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
+from matchengine.gateways.web.keys import KeyFile, read_keys
+from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.config import check_address, is_loopback
 
 
 def web(
@@ -60,8 +60,8 @@ def web(
 
     """
     try:
-        from matchengine.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
-        from matchengine.web.server import certificate_in, listen, serve  # noqa: PLC0415 - as above
+        from matchengine.gateways.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
+        from matchengine.gateways.web.server import certificate_in, listen, serve  # noqa: PLC0415 - as above
     except ModuleNotFoundError as error:
         raise missing_package(error, "web") from error
     check_address("listen", address)

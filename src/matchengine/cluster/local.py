@@ -11,15 +11,15 @@ from typing import Final
 
 import grpc
 
-from matchengine.client.admin import Admin
-from matchengine.client.channel_pool import Channels
-from matchengine.client.leader_finder import LeaderFinder
-from matchengine.client.server_role import is_leader
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.engine import EngineName
-from matchengine.engines.hashicorp.raft_process import find_program
 from matchengine.errors import ClusterError, EngineError, MatchEngineError
-from matchengine.raft.settings import HASHICORP
+from matchengine.replication.backends.hashicorp.raft_process import find_program
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.raft.settings import HASHICORP
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 __all__ = ["ClusterEngine", "LocalCluster"]

@@ -13,8 +13,8 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from matchengine.engine import EngineName
 from matchengine.errors import ClusterError
+from matchengine.replication.contracts.backend import EngineName
 
 _TAIL_BYTES: Final = 2000
 

@@ -14,16 +14,16 @@ from urllib.parse import quote
 import msgspec
 import pyarrow as pa
 
-from matchengine.client.channel_pool import Channels
-from matchengine.client.exchange import ExchangeReader
-from matchengine.client.feeds import FeedNodes
-from matchengine.client.leader_finder import parse_addresses
 from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.tables import joined, order_table, report_table, trade_table
 from matchengine.errors import DataDirInUseError, RefusedError
-from matchengine.storage.files import OsFileSystem, make_directory
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.feeds import FeedNodes
 
 #: So many rows are written at once, however little time has passed.
 _MOST_WAITING: Final = 2**16

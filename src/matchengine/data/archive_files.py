@@ -20,7 +20,14 @@ import pyarrow.parquet as pq
 
 from matchengine.data.tables import joined, widened
 from matchengine.errors import CorruptionError, DataDirError
-from matchengine.storage.files import TEMPORARY_SUFFIX, FileSystem, make_directory, publish, read_file, replace_file
+from matchengine.replication.storage.files import (
+    TEMPORARY_SUFFIX,
+    FileSystem,
+    make_directory,
+    publish,
+    read_file,
+    replace_file,
+)
 
 #: Each file states the version of its format; a file that does not has the first.
 FORMAT_VERSION: Final = 1

@@ -12,8 +12,8 @@ from matchengine.data.tables import joined, level_table, report_table, trade_tab
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from matchengine.client.feed_batches import TradeBatch
     from matchengine.sync import ExchangeReader
+    from matchengine.venue.client.feed_batches import TradeBatch
 
 
 def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:

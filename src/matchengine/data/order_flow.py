@@ -13,17 +13,17 @@ import pyarrow as pa
 from matchengine.data.tables import DIGITS, decimals, joined, report_table
 from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.types import CommandType, Side, TimeInForce
-from matchengine.replay.flash import is_flash, load_flash
-from matchengine.replay.lobster import load_lobster
-from matchengine.replay.order_file import COLUMNS, contradiction, read_orders
-from matchengine.replay.source import read_recording
-from matchengine.replay.table_reader import leave_out
-from matchengine.user_files import expand_home
+from matchengine.tools.replay.flash import is_flash, load_flash
+from matchengine.tools.replay.lobster import load_lobster
+from matchengine.tools.replay.order_file import COLUMNS, contradiction, read_orders
+from matchengine.tools.replay.source import read_recording
+from matchengine.tools.replay.table_reader import leave_out
+from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
-    from matchengine.replay.workload import ReplayWorkload
     from matchengine.sync import ExchangeClient
+    from matchengine.tools.replay.workload import ReplayWorkload
 
 #: Commands that are sent at once.
 _BATCH: Final = 1000

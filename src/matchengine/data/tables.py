@@ -12,8 +12,8 @@ from typing import Final
 
 import pyarrow as pa
 
-from matchengine.typed_records import TradeRow
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import TradeRow
 
 #: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 after it.
 DIGITS: Final = 38

@@ -501,7 +501,7 @@ class MatchingEngine(BaseEngine):
 
 
 class BatchExecution:
-    """A batch that is being executed; see :class:`matchengine.state_machine.Execution`.
+    """A batch that is being executed; see :class:`matchengine.replication.contracts.state_machine.Execution`.
 
     When it has finished, ``reports`` is the answer with all reports, also those that the sender does not get.
     """

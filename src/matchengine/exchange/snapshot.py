@@ -49,13 +49,13 @@ from itertools import islice
 from struct import Struct
 from typing import Final, TypeAlias
 
-from matchengine.chunk_reader import ChunkReader
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_ACCOUNTS, MAX_INSTRUMENTS
 from matchengine.exchange.types import MAX_INT64, MAX_RANGES, Rule
+from matchengine.util.chunk_reader import ChunkReader
 
 #: order id, cl_ord_id, account, key (the negated price of a buy, the price of a sell), leaves, cum.
 OrderRecord: TypeAlias = tuple[int, int, int, int, int, int]

@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from matchengine.storage.frames import SECTOR
+from matchengine.replication.storage.frames import SECTOR
 
 T = TypeVar("T")
 
@@ -99,7 +99,7 @@ def no_fault(_operation: str, _path: Path) -> None:
 
 
 class SimulatedFileSystem:
-    """A :class:`~matchengine.storage.files.FileSystem`.
+    """A :class:`~matchengine.replication.storage.files.FileSystem`.
 
     ``fault`` is called before every call that changes or syncs something, with the method's name
     and the path; what it raises leaves the method, which then has had no effect.  ``longest_write``
@@ -217,7 +217,7 @@ class SimulatedFileSystem:
     # --- FileSystem ---
 
     def create(self, path: Path) -> int:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("create", path)
         if path in self._names:
             self._names[path].data = bytearray()
@@ -226,7 +226,7 @@ class SimulatedFileSystem:
         return self._open(path)
 
     def open(self, path: Path, *, writable: bool = False) -> int:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self._file(path)
         handle = self._open(path)
         if not writable:
@@ -234,21 +234,21 @@ class SimulatedFileSystem:
         return handle
 
     def close(self, handle: int) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         del self._handles[handle]
         self._locked.pop(handle, None)
         self._read_only.discard(handle)
 
     def size(self, handle: int) -> int:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         return len(self._handles[handle][1].data)
 
     def pread(self, handle: int, size: int, offset: int) -> bytes:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         return bytes(self._handles[handle][1].data[offset : offset + size])
 
     def pwrite(self, handle: int, data: bytes, offset: int) -> int:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         if handle in self._read_only:
             raise OSError(errno.EBADF, os.strerror(errno.EBADF), str(self._handles[handle][0]))
         file = self._faulty("pwrite", handle)
@@ -260,22 +260,22 @@ class SimulatedFileSystem:
         return len(taken)
 
     def fallocate(self, handle: int, size: int) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         file = self._faulty("fallocate", handle)
         file.data.extend(bytes(max(0, size - len(file.data))))
 
     def fdatasync(self, handle: int) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         file = self._faulty("fdatasync", handle)
         file.sync()
 
     def fsync(self, handle: int) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         file = self._faulty("fsync", handle)
         file.sync()
 
     def lock(self, handle: int) -> bool:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         file = self._handles[handle][1]
         if any(held is file and holder != handle for holder, held in self._locked.items()):
             return False
@@ -283,18 +283,18 @@ class SimulatedFileSystem:
         return True
 
     def rename(self, source: Path, target: Path) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("rename", target)
         self._rename(((source, None), (target, self._file(source))))
 
     def unlink(self, path: Path) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("unlink", path)
         self._file(path)
         self._rename(((path, None),))
 
     def mkdir(self, path: Path) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("mkdir", path)
         if self.exists(path):
             raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(path))
@@ -303,18 +303,18 @@ class SimulatedFileSystem:
         self._pending_directories.add(path)
 
     def listdir(self, path: Path) -> list[str]:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self._check_directory(path)
         inside = path.parts
         # Only a root has no name.  To compare parts is several times as fast as to compare parents.
         return [known.name for known in (*self._names, *self._directories) if known.parts[:-1] == inside and known.name]
 
     def exists(self, path: Path) -> bool:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         return path in self._names or path in self._directories
 
     def fsync_dir(self, path: Path) -> None:
-        """See :class:`~matchengine.storage.files.FileSystem`."""
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("fsync_dir", path)
         self._make_durable(path)
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeAlias
 
-from matchengine.raft.types import ServerId
+from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.faults import Faults
 from matchengine.testing.simulator.host import End, Host

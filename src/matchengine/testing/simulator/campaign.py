@@ -48,7 +48,7 @@ def campaign(
     deadline = time.monotonic() + seconds
     seeds = iter(range(plan.seed, plan.seed + 2**40))
     covered_until = time.monotonic() + seconds * _COVERED / workers
-    with BranchCoverage("matchengine.raft") as coverage:
+    with BranchCoverage("matchengine.replication.raft") as coverage:
         while coverage.works and time.monotonic() < covered_until:
             _note(found, _several(_next(plan, seeds, 1)), progress)
     found.coverage = coverage.text

@@ -10,10 +10,10 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any, ClassVar, Final
 
 from matchengine.errors import MatchEngineError, StorageError
-from matchengine.raft.messages import Request, Response
-from matchengine.raft.ready import SoftState, Write
-from matchengine.raft.types import Entry, Index, Restored, Role, ServerId, Term
-from matchengine.sessions import SessionAnswer, SessionCommand
+from matchengine.replication.raft.messages import Request, Response
+from matchengine.replication.raft.ready import SoftState, Write
+from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, Term
+from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import Host

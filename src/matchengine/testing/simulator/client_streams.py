@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from matchengine.client.contracts import CallFailure, SliceBounds
-from matchengine.client.failover import SessionDriver
-from matchengine.client.order_entry_frames import OrderEntryFrames
-from matchengine.edge.order_frames import ReportsFrame
 from matchengine.errors import BusyError, NotLeaderError, RefusedError
-from matchengine.sessions import SessionAnswer, SessionStatus
+from matchengine.replication.client.contracts import CallFailure, SliceBounds
+from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.order_entry_frames import OrderEntryFrames
+from matchengine.replication.ingress.order_frames import ReportsFrame
+from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.testing.simulator.order_entry import ServerConnection
 from matchengine.testing.simulator.services import ServerStream, SimulatedRequest, SimulatedResponse
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
@@ -82,7 +82,7 @@ class Connection:
 
 
 class SimulatedCommandStream:
-    """A gRPC stream; see :class:`matchengine.client.contracts.CommandStream`."""
+    """A gRPC stream; see :class:`matchengine.replication.client.contracts.CommandStream`."""
 
     def __init__(
         self, driver: SessionDriver[bytes, Any], network: SimulatedNetwork, client: str, identity: str, address: str
@@ -93,7 +93,7 @@ class SimulatedCommandStream:
             self._stream = ServerStream(connection.services, identity, self._answer, self._end)
 
     def write(self) -> None:
-        """See :class:`matchengine.client.contracts.CommandStream`."""
+        """See :class:`matchengine.replication.client.contracts.CommandStream`."""
         queue, connection = self._driver.commands, self._connection
         if connection.services is None:
             return
@@ -106,7 +106,7 @@ class SimulatedCommandStream:
             connection.to_server(self._stream.request, request)
 
     def cancel(self) -> None:
-        """See :class:`matchengine.client.contracts.CommandStream`; the server hears of it when it next answers."""
+        """See :class:`client.contracts.CommandStream`; the server hears of it when it next answers."""
 
     def _failed(self, failed: CallFailure) -> None:
         self._driver.failed(self, failed)
@@ -120,7 +120,7 @@ class SimulatedCommandStream:
 
 
 class SimulatedOrderEntryStream:
-    """A connection for binary order entry; see :class:`matchengine.client.contracts.CommandStream`."""
+    """A connection for binary order entry; see :class:`matchengine.replication.client.contracts.CommandStream`."""
 
     def __init__(
         self, driver: SessionDriver[bytes, Any], network: SimulatedNetwork, client: str, identity: str, address: str
@@ -139,13 +139,13 @@ class SimulatedOrderEntryStream:
     # --- CommandStream ---------------------------------------------------------------------
 
     def write(self) -> None:
-        """See :class:`matchengine.client.contracts.CommandStream`."""
+        """See :class:`matchengine.replication.client.contracts.CommandStream`."""
         connection = self._connection
         while connection.services is not None and (frame := self._frames.next_to_write()) is not None:
             self._send(connection.to_server, self._server.received, frame)
 
     def cancel(self) -> None:
-        """See :class:`matchengine.client.contracts.CommandStream`."""
+        """See :class:`matchengine.replication.client.contracts.CommandStream`."""
         self.is_over = True
         if self._connection.services is not None:
             self._connection.to_server(self._server.lost)
@@ -173,10 +173,10 @@ class SimulatedOrderEntryStream:
     # --- FramesOwner -----------------------------------------------------------------------
 
     def resumed(self) -> None:
-        """See :class:`matchengine.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
 
     def answered(self, sequence: int, status: int, reports: ReportsFrame | None, part: SliceBounds | None) -> None:
-        """See :class:`matchengine.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
         response = None
         if reports is not None:
             answer = SessionAnswer(SessionStatus(status), reports.index, reports.packed, reports.place)
@@ -184,6 +184,6 @@ class SimulatedOrderEntryStream:
         self._driver.take(self, sequence, status, response, part)
 
     def failed(self, why: CallFailure) -> None:
-        """See :class:`matchengine.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
         if not self.is_over:
             self._driver.failed(self, why)

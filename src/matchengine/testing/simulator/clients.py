@@ -11,14 +11,13 @@ from typing import Final, Protocol
 
 import msgspec
 
-from matchengine.answers import whole
-from matchengine.client.command_queue import CommandQueue, LoneCommand, MovedError
-from matchengine.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
-from matchengine.client.failover import SessionDriver
 from matchengine.errors import MatchEngineError, RefusedError, SessionRefusedError
-from matchengine.raft.types import Index
-from matchengine.security.identity import AccessRole, Identity
-from matchengine.sessions import SessionAnswer, SessionStatus
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
+from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
+from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.raft.types import Index
+from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.client_streams import SimulatedCommandStream, SimulatedOrderEntryStream, failure
 from matchengine.testing.simulator.context import Context
@@ -33,6 +32,7 @@ from matchengine.testing.simulator.services import (
 )
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.util.answers import whole
 
 #: How often a command is sent by a call of its own when nothing else is under way, and how often the client gives up
 #: on its answer after this time.
@@ -195,7 +195,7 @@ class SimulatedClient:
 
 
 class SimulatedSession:
-    """The real logic of one session, on simulated calls; see :class:`matchengine.client.contracts.SessionWorld`."""
+    """The real logic of one session, on simulated calls; see :class:`client.contracts.SessionWorld`."""
 
     def __init__(self, client: SimulatedClient, chance: Chance) -> None:
         self.client = client
@@ -243,15 +243,15 @@ class SimulatedSession:
     # --- Nodes -----------------------------------------------------------------------------
 
     def later(self, delay_s: float, action: Callable[[], None]) -> None:
-        """See :class:`matchengine.client.contracts.Nodes`."""
+        """See :class:`matchengine.replication.client.contracts.Nodes`."""
         self._context.timeline.after(round(delay_s * SECOND), action)
 
     def jitter(self) -> float:
-        """See :class:`matchengine.client.contracts.Nodes`."""
+        """See :class:`matchengine.replication.client.contracts.Nodes`."""
         return self._chance.random()
 
     def ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
-        """See :class:`matchengine.client.contracts.Nodes`."""
+        """See :class:`matchengine.replication.client.contracts.Nodes`."""
 
         def heard(result: object, error: Exception | None) -> None:
             done(NodeStatus(*result) if error is None and isinstance(result, tuple) else None)
@@ -261,7 +261,7 @@ class SimulatedSession:
     # --- Cluster ---------------------------------------------------------------------------
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
-        """See :class:`matchengine.client.contracts.SessionWorld`."""
+        """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
         asked_at = self._context.timeline.now
 
         def heard(result: object, error: Exception | None) -> None:
@@ -273,7 +273,7 @@ class SimulatedSession:
         self.call(address, lambda services, reply: services.open_session(identity, self._name, reply), heard)
 
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
-        """See :class:`matchengine.client.contracts.SessionWorld`."""
+        """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
         asked_at = self._context.timeline.now
 
         def heard(result: object, error: Exception | None) -> None:
@@ -285,15 +285,15 @@ class SimulatedSession:
         self.call(address, lambda services, reply: services.keep_alive(identity, session_id, reply), heard)
 
     def open_stream(self, address: str) -> CommandStream:
-        """See :class:`matchengine.client.contracts.SessionOwner`."""
+        """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         return self._new_stream(self.driver, self._network, self.client.id, self.client.identity, address)
 
     def sliced(self, ticket: Ticket, response: SimulatedResponse, known: int) -> None:
-        """See :class:`matchengine.client.contracts.SessionOwner`."""
+        """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         ticket.parts += whole(response.answer.payload)[known:]
 
     def answered(self, ticket: Ticket, response: SimulatedResponse, known: int) -> None:
-        """See :class:`matchengine.client.contracts.SessionOwner`."""
+        """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         if ticket.parts:
             self._context.count("answers in slices")
         self.sliced(ticket, response, known)
@@ -301,10 +301,10 @@ class SimulatedSession:
         self.client.take(ticket, response.sequence, msgspec.structs.replace(answer, payload=ticket.parts))
 
     def session_opened(self) -> None:
-        """See :class:`matchengine.client.contracts.SessionOwner`."""
+        """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
 
     def session_over(self, error: MatchEngineError, tickets: list[Ticket]) -> None:
-        """See :class:`matchengine.client.contracts.SessionOwner`."""
+        """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         del tickets
         self.client.over(error)
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from matchengine.raft.raft import bootstrap
-from matchengine.raft.types import Configuration, Restored, Server, ServerId, Suffrage
+from matchengine.replication.raft.raft import bootstrap
+from matchengine.replication.raft.types import Configuration, Restored, Server, ServerId, Suffrage
 from matchengine.testing.simulator.checkers import Checkers
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context

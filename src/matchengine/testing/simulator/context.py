@@ -7,12 +7,12 @@ from collections.abc import Collection
 from typing import Final
 
 from matchengine import compat
-from matchengine.edge.command_gatherer import GATHERING, GatheringLimits
-from matchengine.edge.grouping import GroupingLimits
-from matchengine.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
-from matchengine.raft.settings import FAST, HASHICORP, Timing
-from matchengine.replica.snapshot_policy import SnapshotPolicy
-from matchengine.sessions import SessionLimits
+from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
+from matchengine.replication.ingress.command_gatherer import GATHERING, GatheringLimits
+from matchengine.replication.ingress.grouping import GroupingLimits
+from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.replication.sessions import SessionLimits
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.invariants import InvariantError
 from matchengine.testing.simulator.moments import Moment, Traps

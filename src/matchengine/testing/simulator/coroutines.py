@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Generic, TypeVar, cast
 
-from matchengine.engine import Failure
-from matchengine.security.caller import CALLER
+from matchengine.replication.admission.caller import CALLER
+from matchengine.replication.contracts.backend import Failure
 
 T = TypeVar("T")
 
@@ -70,7 +70,7 @@ class SimulatedTask:
 
 
 class SimulatedResult(Generic[T]):
-    """A result that one coroutine waits for; see :class:`matchengine.edge.contracts.PendingOutcome`."""
+    """A result that one coroutine waits for; see :class:`matchengine.replication.ingress.contracts.PendingOutcome`."""
 
     __slots__ = ("_result", "waiting")
 
@@ -92,12 +92,12 @@ class SimulatedResult(Generic[T]):
         return cast("T", self._result)
 
     def cancel(self) -> bool:
-        """See :class:`matchengine.edge.contracts.PendingOutcome`."""
+        """See :class:`matchengine.replication.ingress.contracts.PendingOutcome`."""
         return False
 
 
 class SimulatedSignal:
-    """See :class:`matchengine.edge.contracts.Signal`; at most one coroutine waits for it."""
+    """See :class:`matchengine.replication.ingress.contracts.Signal`; at most one coroutine waits for it."""
 
     __slots__ = ("_is_set", "waiting")
 
@@ -106,18 +106,18 @@ class SimulatedSignal:
         self._is_set = False
 
     def set(self) -> None:
-        """See :class:`matchengine.edge.contracts.Signal`."""
+        """See :class:`matchengine.replication.ingress.contracts.Signal`."""
         self._is_set = True
         if self.waiting is not None:
             self.waiting.wake()
             self.waiting = None
 
     def clear(self) -> None:
-        """See :class:`matchengine.edge.contracts.Signal`."""
+        """See :class:`matchengine.replication.ingress.contracts.Signal`."""
         self._is_set = False
 
     def wait(self) -> SimulatedSignal:
-        """See :class:`matchengine.edge.contracts.Signal`."""
+        """See :class:`matchengine.replication.ingress.contracts.Signal`."""
         return self
 
     def __await__(self) -> Generator[Any, None, None]:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from enum import StrEnum
 from typing import Final
 
-from matchengine.raft.types import ServerId, Suffrage
+from matchengine.replication.raft.types import ServerId, Suffrage
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.host import End, Host
 from matchengine.testing.simulator.moments import Moment

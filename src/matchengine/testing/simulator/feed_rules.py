@@ -9,18 +9,18 @@ from typing import Final, TypeAlias
 from matchengine.exchange.layout import BOOK_UPDATE, REPORT
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.feeds.feed import Span
-from matchengine.feeds.feeds import AccountFeeds, BookFeeds, Feeds
-from matchengine.feeds.history import AppliedBatch, reports_of
-from matchengine.feeds.succession import first_behind, has_ended
-from matchengine.raft.types import Entry
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import SYMBOLS
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.feeds.feed import Span
+from matchengine.venue.feeds.feeds import AccountFeeds, BookFeeds, Feeds
+from matchengine.venue.feeds.history import AppliedBatch, reports_of
+from matchengine.venue.feeds.succession import first_behind, has_ended
 
 #: The kind of a feed, and the place of its symbol or the number of its account.
 _Name: TypeAlias = tuple[type[Feeds], int]

@@ -22,8 +22,7 @@ from matchengine.exchange.layout import (
     REPORT,
 )
 from matchengine.exchange.types import CommandType, Reason
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.raft.types import Entry
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
@@ -31,6 +30,7 @@ from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Where a report has its reason.
 _REASON: Final = ANSWER_HEADER.size + 3

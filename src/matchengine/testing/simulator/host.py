@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from matchengine.errors import DataDirError, StorageError
-from matchengine.raft.configuration import decode_configuration
-from matchengine.raft.types import Configuration, Entry, EntryType, Restored, ServerId
-from matchengine.storage.storage import open_storage
+from matchengine.replication.raft.configuration import decode_configuration
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Restored, ServerId
+from matchengine.replication.storage.storage import open_storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import CLEAR_STOP
@@ -93,7 +93,7 @@ class Host:
         self._first = first
 
     def now_ns(self) -> int:
-        """See :class:`matchengine.replica.contracts.Clock`."""
+        """See :class:`matchengine.replication.replica.contracts.Clock`."""
         return EPOCH_NS + self._context.timeline.now * 1000 + self.wall_offset_ns
 
     # --- beginning -------------------------------------------------------------------------

@@ -5,8 +5,8 @@ from __future__ import annotations
 from copy import copy
 from typing import Final
 
-from matchengine.raft.ready import Write
-from matchengine.raft.types import Entry, HardState, Index, Restored, Role, ServerId, Term
+from matchengine.replication.raft.ready import Write
+from matchengine.replication.raft.types import Entry, HardState, Index, Restored, Role, ServerId, Term
 
 #: Rules that belong to no checker: the run itself, or a part of it, sees them broken.
 PROGRESS: Final = "progress"

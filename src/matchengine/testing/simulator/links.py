@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from matchengine.raft.types import ServerId
+from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import Host
 from matchengine.testing.simulator.weather import Weather

@@ -24,15 +24,15 @@ from matchengine.exchange.layout import (
 )
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, ExecType, Listing, Reason, Rule, Side
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.feeds.history import AppliedBatch
-from matchengine.raft.types import Entry
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.feeds.history import AppliedBatch
 
 _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 #: Sizes of ticks and lots are compared in units of 10^-18.

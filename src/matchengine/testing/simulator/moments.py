@@ -7,7 +7,7 @@ from collections.abc import Callable
 from enum import StrEnum
 from typing import Final, TypeAlias
 
-from matchengine.raft.types import ServerId
+from matchengine.replication.raft.types import ServerId
 
 
 class Moment(StrEnum):

@@ -9,8 +9,8 @@ from __future__ import annotations
 from itertools import chain
 from typing import Final
 
-from matchengine.raft.configuration import decode_configuration
-from matchengine.raft.messages import (
+from matchengine.replication.raft.configuration import decode_configuration
+from matchengine.replication.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
     InstallSnapshot,
@@ -22,8 +22,8 @@ from matchengine.raft.messages import (
     Response,
     TimeoutNowResponse,
 )
-from matchengine.raft.ready import Respond
-from matchengine.raft.types import (
+from matchengine.replication.raft.ready import Respond
+from matchengine.replication.raft.types import (
     Configuration,
     Entry,
     EntryType,

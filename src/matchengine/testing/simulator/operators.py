@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from matchengine.engine import Failure, Outcome
 from matchengine.errors import UnknownOutcomeError
-from matchengine.levels import Levels
-from matchengine.raft.membership_rules import changed
-from matchengine.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.raft.quorum import majority
-from matchengine.raft.types import Configuration, ServerId
-from matchengine.sessions import raise_levels_envelope
+from matchengine.replication.contracts.backend import Failure, Outcome
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.raft.membership_rules import changed
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.quorum import majority
+from matchengine.replication.raft.types import Configuration, ServerId
+from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.host import Host

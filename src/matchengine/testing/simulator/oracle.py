@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 
 import lz4.block
 
-from matchengine.raft.types import Entry, Index
-from matchengine.sessions import SessionMachine
-from matchengine.state_machine import StateMachine
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.types import Entry, Index
+from matchengine.replication.sessions import SessionMachine
 from matchengine.testing.simulator.context import Context
 
 #: An entry's kind, session, sequence or number of commands, and acknowledgement; then the session, the acknowledgement

@@ -6,8 +6,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from matchengine.edge.order_connection import ConnectionLimits, OrderConnection
-from matchengine.edge.order_frames import (
+from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, RefusedError
+from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.ingress.order_connection import ConnectionLimits, OrderConnection
+from matchengine.replication.ingress.order_frames import (
     Close,
     ErrorCode,
     ErrorFrame,
@@ -19,12 +21,10 @@ from matchengine.edge.order_frames import (
     SessionReply,
     decode_response,
 )
-from matchengine.edge.request_errors import InvalidArgumentError
-from matchengine.edge.session_commands import CommandNode, propose_checked
-from matchengine.edge.session_requests import SessionRequests
-from matchengine.engine import Done, Failure, Outcome, Settle
-from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, RefusedError
-from matchengine.sessions import SessionCommand
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.ingress.session_commands import CommandNode, propose_checked
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.sessions import SessionCommand
 from matchengine.testing.simulator.invariants import PROGRESS
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import SECOND
@@ -76,7 +76,7 @@ class _Request:
 class ServerConnection:
     """The node's end of one connection of the client ``caller``.
 
-    It is what :class:`matchengine.edge.order_connection.OrderConnection` needs on both sides, and sees to it that
+    It is what :class:`ingress.order_connection.OrderConnection` needs on both sides, and sees to it that
     answers go out in their order and without delay.  ``send`` carries bytes to the client, whose machine calls
     :meth:`taken` when they were read, and ``end`` says that nothing follows.
     """
@@ -142,10 +142,10 @@ class ServerConnection:
     # --- OrderEntry ------------------------------------------------------------------------
 
     def check(self, session_id: int, orders: Orders) -> None:
-        """See :class:`matchengine.edge.order_connection.OrderEntry`; simulated clients send what may be logged."""
+        """See :class:`ingress.order_connection.OrderEntry`; simulated clients send what may be logged."""
 
     def propose(self, session_id: int, orders: Orders, done: Done) -> None:
-        """See :class:`matchengine.edge.order_connection.OrderEntry`."""
+        """See :class:`matchengine.replication.ingress.order_connection.OrderEntry`."""
         command = SessionCommand(session_id, orders.sequence, orders.acknowledged, orders.batch)
         request = _Request(orders.sequence)
         self._owed.append(request)
@@ -159,7 +159,7 @@ class ServerConnection:
     def ask(
         self, request: Open | Resume | KeepAlive | Close, session_id: int, caller: str, done: Settle[SessionReply]
     ) -> None:
-        """See :class:`matchengine.edge.order_connection.OrderEntry`; clients open and keep sessions over gRPC."""
+        """See :class:`ingress.order_connection.OrderEntry`; clients open and keep sessions over gRPC."""
         assert isinstance(request, Resume)
         del session_id
         owed = _Request(0)
@@ -178,14 +178,14 @@ class ServerConnection:
         done(result)
 
     def describe(self, error: Exception) -> ErrorFrame:
-        """See :class:`matchengine.edge.order_connection.OrderEntry`."""
+        """See :class:`matchengine.replication.ingress.order_connection.OrderEntry`."""
         is_final = isinstance(error, RefusedError | InvalidArgumentError) and not isinstance(error, BusyError)
         return ErrorFrame(ErrorCode.REFUSED if is_final else ErrorCode.UNKNOWN_OUTCOME, "", str(error))
 
     # --- Link ------------------------------------------------------------------------------
 
     def write(self, data: bytes) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`; every call brings one frame."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`; every call brings one frame."""
         self._note(data)
         self._send(data)
         self._unread_bytes += len(data)
@@ -213,12 +213,12 @@ class ServerConnection:
         return [request.sequence for request in self._owed]
 
     def pause_reading(self) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`."""
         self._is_reading = False
         self._process.context.count("connections paused")
 
     def resume_reading(self) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`."""
         self._is_reading = True
         self.soon(self._read_on)
 
@@ -228,15 +228,15 @@ class ServerConnection:
             self._connection.received(data)
 
     def finish(self) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`."""
         self._end()
 
     def soon(self, action: Callable[[], None]) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`."""
         self._process.context.timeline.after(0, self._process.enter, action)
 
     def crash(self, error: Exception) -> None:
-        """See :class:`matchengine.edge.order_connection.Link`; such a fault ends the run."""
+        """See :class:`matchengine.replication.ingress.order_connection.Link`; such a fault ends the run."""
 
         def fail() -> None:
             raise error

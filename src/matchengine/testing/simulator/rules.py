@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import StorageError
-from matchengine.raft.configuration import decode_configuration
-from matchengine.raft.progress import Mode
-from matchengine.raft.types import (
+from matchengine.replication.raft.configuration import decode_configuration
+from matchengine.replication.raft.progress import Mode
+from matchengine.replication.raft.types import (
     Configuration,
     Entry,
     EntryType,
@@ -20,8 +20,8 @@ from matchengine.raft.types import (
     Suffrage,
     Term,
 )
-from matchengine.sessions import SessionAnswer, decode_answer
-from matchengine.storage.stable import encode
+from matchengine.replication.sessions import SessionAnswer, decode_answer
+from matchengine.replication.storage.stable import encode
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
@@ -427,7 +427,7 @@ class HangingLeader(Checker):
 
     @staticmethod
     def _bound(process: SimulatedProcess) -> int:
-        """How long the disk may take, which grows with the time that it has taken (``raft/pace.py``)."""
+        """How long the disk may take, which grows with the time that it has taken (``replication/raft/pace.py``)."""
         return 2 * process.replica.core.pace.election_timeout + 10
 
     def _others_are_well(self, process: SimulatedProcess) -> bool:

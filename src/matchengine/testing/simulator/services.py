@@ -9,26 +9,26 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from matchengine.answers import whole
-from matchengine.client.contracts import SliceBounds
-from matchengine.edge import linearizable_read
-from matchengine.edge.command_gatherer import CommandGatherer
-from matchengine.edge.contracts import PendingOutcome
-from matchengine.edge.request_stream import RequestStream, answer
-from matchengine.edge.session_expiry import SessionExpiry
-from matchengine.edge.session_requests import SessionRequests
-from matchengine.edge.shared_reads import SharedReads
-from matchengine.edge.slices import slices
-from matchengine.engine import Done, Failure, Outcome, Settle
 from matchengine.errors import MatchEngineError
-from matchengine.raft.types import Index
-from matchengine.security.request_memory import RequestMemory
-from matchengine.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
+from matchengine.replication.admission.request_memory import RequestMemory
+from matchengine.replication.client.contracts import SliceBounds
+from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.ingress import linearizable_read
+from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.ingress.contracts import PendingOutcome
+from matchengine.replication.ingress.request_stream import RequestStream, answer
+from matchengine.replication.ingress.session_expiry import SessionExpiry
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.shared_reads import SharedReads
+from matchengine.replication.ingress.slices import slices
+from matchengine.replication.raft.types import Index
+from matchengine.replication.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
 from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.util.answers import whole
 
 T = TypeVar("T")
 
@@ -43,7 +43,7 @@ _WITHOUT_SLICES: Final = 6
 
 
 class SimulatedRequest(msgspec.Struct):
-    """One command of a session; see :class:`matchengine.edge.contracts.CommandRequest`."""
+    """One command of a session; see :class:`matchengine.replication.ingress.contracts.CommandRequest`."""
 
     session_id: int
     sequence: int
@@ -88,7 +88,7 @@ _URGENT: Final = 0.05
 
 
 class _Scheduler:
-    """See :class:`matchengine.edge.grouping.Scheduler`; the process is busy or in a hurry by chance."""
+    """See :class:`matchengine.replication.ingress.grouping.Scheduler`; the process is busy or in a hurry by chance."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         self._process = process
@@ -143,8 +143,8 @@ class _WatchedGatherer(CommandGatherer):
 class _EdgeNode:
     """A process as the edge sees it.
 
-    See :class:`matchengine.edge.contracts.EdgeNode`, ``ReadSource`` there, and
-    :class:`matchengine.edge.session_commands.CommandNode`.
+    See :class:`matchengine.replication.ingress.contracts.EdgeNode`, ``ReadSource`` there, and
+    :class:`matchengine.replication.ingress.session_commands.CommandNode`.
     """
 
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:
@@ -219,7 +219,7 @@ class _EdgeNode:
 
 
 class _SimulatedCommands:
-    """Commands of the workload; see :class:`matchengine.edge.contracts.Commands`."""
+    """Commands of the workload; see :class:`matchengine.replication.ingress.contracts.Commands`."""
 
     def __init__(self, requests: SessionRequests) -> None:
         self._requests = requests
@@ -357,14 +357,14 @@ class ServerStream:
     # --- StreamTransport -------------------------------------------------------------------
 
     async def read(self) -> SimulatedRequest:
-        """See :class:`matchengine.edge.contracts.StreamTransport`; a client never ends its stream."""
+        """See :class:`matchengine.replication.ingress.contracts.StreamTransport`; a client never ends its stream."""
         while not self._requests:
             self._arrived.clear()
             await self._arrived.wait()
         return self._requests.popleft()
 
     async def write(self, response: SimulatedResponse) -> None:
-        """See :class:`matchengine.edge.contracts.StreamTransport`."""
+        """See :class:`matchengine.replication.ingress.contracts.StreamTransport`."""
         self._answer(response)
         if response.bounds.more:
             taken = SimulatedSignal()

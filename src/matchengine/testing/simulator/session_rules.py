@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from matchengine.answers import whole
 from matchengine.errors import MatchEngineError, SessionExpiredError
-from matchengine.raft.types import Entry
-from matchengine.sessions import SessionCommand, decode_answer
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, commands_in
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.util.answers import whole
 
 #: At every so many indexes, and after every restore, what the sessions hold is counted.
 _COUNTED: Final = 8

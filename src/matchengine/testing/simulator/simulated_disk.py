@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
-from matchengine.engine import Failure, Settle
-from matchengine.raft.ready import Write
-from matchengine.storage import frames
-from matchengine.storage.segment import SUFFIX
-from matchengine.storage.storage import Storage
+from matchengine.replication.contracts.backend import Failure, Settle
+from matchengine.replication.raft.ready import Write
+from matchengine.replication.storage import frames
+from matchengine.replication.storage.segment import SUFFIX
+from matchengine.replication.storage.storage import Storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem, no_fault
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.context import USUAL_WORK
@@ -202,7 +202,7 @@ class Program(Protocol):
 
 
 class DiskQueue:
-    """See :class:`matchengine.replica.contracts.Disk`: writes in order, one perform for all that wait."""
+    """See :class:`matchengine.replication.replica.contracts.Disk`: writes in order, one perform for all that wait."""
 
     def __init__(self, process: Program, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._process = process
@@ -213,7 +213,7 @@ class DiskQueue:
         self._failed = False
 
     def submit(self, write: Write, done: Callable[[Exception | None], None]) -> None:
-        """See :class:`matchengine.replica.contracts.Disk`."""
+        """See :class:`matchengine.replication.replica.contracts.Disk`."""
         self._process.submitted(write)
         self._waiting.append((write, done))
         if not self._running and not self._failed:
@@ -252,17 +252,17 @@ class DiskQueue:
 
 
 class SimulatedWorker:
-    """See :class:`matchengine.replica.contracts.Worker`."""
+    """See :class:`matchengine.replication.replica.contracts.Worker`."""
 
     def __init__(self, process: Program, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._jobs, self._writes = _Jobs(process, timeline, disk), _Jobs(process, timeline, disk)
 
     def run(self, work: Callable[[], T], done: Settle[T]) -> None:
-        """See :class:`matchengine.replica.contracts.Worker`."""
+        """See :class:`matchengine.replication.replica.contracts.Worker`."""
         self._jobs.add(work, done)
 
     def write(self, work: Callable[[], T], done: Settle[T]) -> None:
-        """See :class:`matchengine.replica.contracts.Worker`."""
+        """See :class:`matchengine.replication.replica.contracts.Worker`."""
         self._writes.add(work, done)
 
 

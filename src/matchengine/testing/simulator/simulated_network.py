@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from matchengine.errors import StorageError
-from matchengine.raft.messages import (
+from matchengine.replication.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
     InstallSnapshot,
@@ -22,11 +22,12 @@ from matchengine.raft.messages import (
     Response,
     TimeoutNow,
 )
-from matchengine.raft.pace import WIDEST
-from matchengine.raft.settings import Timing
-from matchengine.raft.types import Server, ServerId, SnapshotMeta
-from matchengine.replica.contracts import ReplyHandler
-from matchengine.storage.contracts import SnapshotSink
+from matchengine.replication.raft.pace import WIDEST
+from matchengine.replication.raft.settings import Timing
+from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
+from matchengine.replication.replica.contracts import ReplyHandler
+from matchengine.replication.storage.contracts import SnapshotSink
+from matchengine.replication.transport import wire
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.links import Links
 from matchengine.testing.simulator.moments import Moment
@@ -34,7 +35,6 @@ from matchengine.testing.simulator.service_call import ServiceCall
 from matchengine.testing.simulator.services import Reply, SimulatedServices
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
-from matchengine.transport import wire
 from matchengine.wire import raft_transport_pb2 as pb
 
 #: The number of the class of deadlines that appends have.
@@ -119,7 +119,7 @@ class SimulatedCall:
 
 
 class Inbound:
-    """See :class:`matchengine.replica.contracts.InboundCall`."""
+    """See :class:`matchengine.replication.replica.contracts.InboundCall`."""
 
     __slots__ = ("_call", "_network", "_receiver", "_transfer", "sender", "sender_address", "settled")
 
@@ -134,20 +134,20 @@ class Inbound:
         self.settled = False
 
     def answer(self, response: Response) -> None:
-        """See :class:`matchengine.replica.contracts.InboundCall`."""
+        """See :class:`matchengine.replication.replica.contracts.InboundCall`."""
         if not self.settled:
             self.settled = True
             data = wire.encode_response(self._receiver.header, response).SerializeToString()
             self._network.answer(self._call, self._receiver, data, response)
 
     def fail(self, error: str) -> None:
-        """See :class:`matchengine.replica.contracts.InboundCall`."""
+        """See :class:`matchengine.replication.replica.contracts.InboundCall`."""
         if not self.settled:
             self.settled = True
             self._network.fail(self._call, self._receiver, error)
 
     def receive_snapshot(self, meta: SnapshotMeta, done: Callable[[str], None]) -> None:
-        """See :class:`matchengine.replica.contracts.InboundCall`."""
+        """See :class:`matchengine.replication.replica.contracts.InboundCall`."""
         self._transfer = SnapshotTransfer(self._network, self._call, self._receiver, meta, done)
         self._transfer.begin()
 

@@ -12,22 +12,22 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 from matchengine.errors import StorageError
-from matchengine.raft.messages import Request, Response
-from matchengine.raft.ready import SoftState, Write
-from matchengine.raft.settings import RaftConfig
-from matchengine.raft.types import Entry, Restored, Role, Server, ServerId, Term
-from matchengine.replica.contracts import ReplyHandler
-from matchengine.replica.replica import Replica
-from matchengine.sessions import SessionCommand, SessionMachine
-from matchengine.state_machine import StateMachine
-from matchengine.storage.storage import Storage, open_storage
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.messages import Request, Response
+from matchengine.replication.raft.ready import SoftState, Write
+from matchengine.replication.raft.settings import RaftConfig
+from matchengine.replication.raft.types import Entry, Restored, Role, Server, ServerId, Term
+from matchengine.replication.replica.contracts import ReplyHandler
+from matchengine.replication.replica.replica import Replica
+from matchengine.replication.sessions import SessionCommand, SessionMachine
+from matchengine.replication.storage.storage import Storage, open_storage
+from matchengine.replication.transport.wire import make_header
 from matchengine.testing.simulated_files import PowerLoss
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
 from matchengine.testing.simulator.witness import ExecutionWitness, MachineListener, Witness
-from matchengine.transport.wire import make_header
 
 #: Small, so that the log has many segments and every one of its seams is passed often.
 SEGMENT_BYTES: Final = 16 * 1024
@@ -62,7 +62,7 @@ class ProcessHost(Protocol):
         ...
 
     def now_ns(self) -> int:
-        """See :class:`matchengine.replica.contracts.Clock`."""
+        """See :class:`matchengine.replication.replica.contracts.Clock`."""
         ...
 
     def fell(self) -> None:
@@ -342,7 +342,7 @@ class SimulatedProcess:
         self.observer.written(self, writes)
 
     def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:
-        """See :class:`matchengine.replica.contracts.Network`."""
+        """See :class:`matchengine.replication.replica.contracts.Network`."""
         self._network.send(self, to, request, outcome)
 
     def _soft_state_changed(self, state: SoftState) -> None:

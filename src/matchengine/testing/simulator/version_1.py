@@ -15,11 +15,11 @@ from typing import Final
 
 from google_crc32c import extend
 
-from matchengine.raft.types import Entry, HardState, Index
-from matchengine.storage import frames
-from matchengine.storage.frames import encode_frame as encode_newest
-from matchengine.storage.segment import SUFFIX
-from matchengine.storage.stable import encode as encode_state
+from matchengine.replication.raft.types import Entry, HardState, Index
+from matchengine.replication.storage import frames
+from matchengine.replication.storage.frames import encode_frame as encode_newest
+from matchengine.replication.storage.segment import SUFFIX
+from matchengine.replication.storage.stable import encode as encode_state
 
 VERSION: Final = 1
 
@@ -31,7 +31,7 @@ _HEADER_BYTES: Final = _CHECKED_BYTES + _ENDING.size
 
 
 def encode_frame(entries: Sequence[Entry], salt: int, offset: int) -> bytes:
-    """See :func:`matchengine.storage.frames.encode_frame`."""
+    """See :func:`matchengine.replication.storage.frames.encode_frame`."""
     frame = encode_newest(entries, salt, offset)
     return _header(frame, salt) + frame[_HEADER_BYTES:]
 

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, repeat
 from typing import Generic, Protocol, TypeVar
 
-from matchengine.answers import from_chunks, whole
-from matchengine.levels import newest_levels
-from matchengine.raft.types import Entry
-from matchengine.sessions import SessionMachine
-from matchengine.state_machine import Execution, Interruptible, StateMachine, finish
+from matchengine.replication.contracts.levels import newest_levels
+from matchengine.replication.contracts.state_machine import Execution, Interruptible, StateMachine, finish
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionMachine
+from matchengine.util.answers import from_chunks, whole
 
 P = TypeVar("P")
 P_contra = TypeVar("P_contra", contravariant=True)
@@ -37,26 +37,26 @@ class Witness(Generic[P]):
         self._machine = machine
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         return _at_once(self, entries)
 
     def begin(self, entry: Entry) -> Execution:
-        """See :class:`matchengine.state_machine.Interruptible`."""
+        """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
         return _Witnessed(self._machine.begin(entry), lambda answer: self._applied(entry, answer))
 
     def expanded_size(self, entry: Entry) -> int:
-        """See :class:`matchengine.state_machine.Expanding`."""
+        """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
         return self._machine.expanded_size(entry)
 
     def _applied(self, entry: Entry, answer: bytes) -> None:
         self._listener.applied(self._process, entry, answer)
 
     def snapshot(self) -> Iterator[bytes]:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         return self._machine.snapshot()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         self._machine.restore(chunks)
         self._listener.restored(self._process)
 
@@ -69,7 +69,7 @@ class _Witnessed:
         self._applied = applied
 
     def step(self) -> tuple[bytes, ...] | None:
-        """See :class:`matchengine.state_machine.Execution`."""
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
         chunks = self._execution.step()
         if chunks is not None:
             self._applied(whole(from_chunks(chunks)))
@@ -92,21 +92,21 @@ class ExecutionWitness:
         self._steps = steps
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         return _at_once(self, entries)
 
     def begin(self, entry: Entry) -> Execution:
-        """See :class:`matchengine.state_machine.Interruptible`."""
+        """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
         (answer,) = self.machine.apply((entry,))
         self._executed(entry, answer)
         return _Stepwise(answer, self._steps(entry))
 
     def snapshot(self) -> Iterator[bytes]:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         return self.machine.snapshot()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """See :class:`matchengine.state_machine.StateMachine`."""
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         self.machine.restore(chunks)
 
 
@@ -123,5 +123,5 @@ class _Stepwise:
         self._chunks: Iterator[tuple[bytes, ...] | None] = chain(repeat(None, steps - 1), (last,))
 
     def step(self) -> tuple[bytes, ...] | None:
-        """See :class:`matchengine.state_machine.Execution`."""
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
         return next(self._chunks)

@@ -8,8 +8,7 @@ from typing import Any, Final, NamedTuple, Protocol
 from matchengine import compat
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.queries import Level
-from matchengine.exchange_machine import RecordedExchange
-from matchengine.state_machine import StateMachine
+from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.market_operator import (
     ACCOUNTS,
@@ -21,6 +20,7 @@ from matchengine.testing.simulator.market_operator import (
     price_in_ticks,
 )
 from matchengine.testing.simulator.simulated_orders import random_batch
+from matchengine.venue.exchange_machine import RecordedExchange
 
 
 class Workload(Protocol):

@@ -1,5 +1,0 @@
-"""What an exchange tells those who follow it: the books and trades of an instrument, the reports of an account.
-
-Every node makes all of it from the batches that it has applied, so a client can go on at any other node.  Nothing here
-does I/O; ``service/feeds.py`` sends it.
-"""

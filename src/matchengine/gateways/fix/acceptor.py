@@ -1,0 +1,106 @@
+"""One connection to the acceptor: its first message, a Logon, decides to which client it belongs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from matchengine.gateways.fix.codec import Decoder, Message
+from matchengine.gateways.fix.fix_session import LOGON, SECOND, FixSession
+from matchengine.gateways.fix.shapes import ShapeReader
+
+#: How long a new connection may take to send its Logon.
+_LOGON: Final = 10 * SECOND
+
+
+class FixConnection:
+    """A connection that began at ``now``, from one of ``clients``, which are CompIDs.
+
+    When the Logon has come, ``comp_id`` has the client, and messages wait until :meth:`begin`.  A connection of an
+    unknown client is closed without an answer.
+    """
+
+    def __init__(self, clients: Collection[str], now: int) -> None:
+        self.session: FixSession | None = None
+        self.decoder = Decoder()
+        self.comp_id = ""
+        self._clients = clients
+        self._began = now
+        self._waiting: list[Message] = []
+        self._refusal = ""
+
+    def admit_only(self, comp_id: str) -> None:
+        """Accept only this client, whose certificate has been checked."""
+        self._clients = [name for name in self._clients if name == comp_id]
+
+    @property
+    def logon(self) -> Message:
+        """The Logon, while messages wait for :meth:`begin`."""
+        return self._waiting[0]
+
+    @property
+    def has_more(self) -> bool:
+        """Whether messages wait behind the Logon."""
+        return len(self._waiting) > 1
+
+    @property
+    def reason(self) -> str:
+        """Why the connection has to be closed, or ``""``."""
+        if self.session is None or self.session.is_connected:
+            return self._refusal
+        return self.session.reason or "logged out"
+
+    def receive(self, data: bytes, now: int) -> list[Message]:
+        """Take bytes; returns the messages for the application."""
+        messages = self.decoder.feed(data)
+        if self.session is not None:
+            return self._process(self.session, messages, now)
+        self._waiting += messages
+        if not self.comp_id:
+            if self._waiting:
+                self._meet(self._waiting[0])
+            elif self.decoder.garbled:
+                self._refusal = "no Logon"
+        return []
+
+    def _meet(self, logon: Message) -> None:
+        comp_id = logon.get(49)
+        if logon.type != LOGON or self.decoder.garbled:
+            self._refusal = "no Logon"
+        elif comp_id in self._clients:
+            self.comp_id = comp_id
+        else:
+            self._refusal = f"SenderCompID {comp_id[:40]!r} is not known"
+
+    def begin(self, session: FixSession, now: int) -> list[Message]:
+        """Log the client on; returns those of its messages that are for the application."""
+        logon, *others = self._waiting
+        self._waiting.clear()
+        if session.is_connected:
+            self._refusal = f"{session.peer_id} is logged on already"
+        elif session.log_on(logon, now):
+            self.session = session
+            self.decoder.read = ShapeReader(session.dictionary).read
+            return self._process(session, others, now)
+        else:
+            self._refusal = f"{session.peer_id}: {session.reason}"
+        return []
+
+    def _process(self, session: FixSession, messages: Iterable[Message], now: int) -> list[Message]:
+        found: list[Message] = []
+        for message in messages:
+            if self._refusal or not session.is_connected:
+                break
+            found += session.receive(message, now)
+        return found
+
+    def refuse(self, reason: str) -> None:
+        """Close the connection of a client that cannot log on."""
+        self._refusal = reason
+
+    def tick(self, now: int, *, is_reading: bool = True) -> None:
+        """See :meth:`matchengine.gateways.fix.fix_session.FixSession.tick`."""
+        if self.session is not None:
+            self.session.tick(now, is_reading=is_reading)
+        elif not self.comp_id and now - self._began >= _LOGON:
+            self._refusal = "no Logon"

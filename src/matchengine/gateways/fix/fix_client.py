@@ -1,0 +1,386 @@
+"""A client of the gateway: its session, its orders and, while it is here, its connection.
+
+Rules of this file.  An error in what runs for a client ends the session of this client only: no message may end the
+gateway, whatever it contains.  An error of the cluster ends all sessions.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
+from matchengine.gateways.fix.fix_session import FixSession, too_low
+from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
+from matchengine.gateways.fix.market_data import MarketData
+from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
+from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
+from matchengine.gateways.fix.trader import FixTrader
+
+if TYPE_CHECKING:
+    from matchengine.gateways.fix.client_connection import ClientConnection
+    from matchengine.gateways.fix.codec import Message
+    from matchengine.gateways.fix.settings import SessionSettings
+    from matchengine.v1 import exchange_pb2 as pb
+    from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+    from matchengine.venue.client.feeds import SharedReports
+
+logger = logging.getLogger(__name__)
+
+_POSS_RESEND: Final = "97=Y\x01"
+
+
+class FixClient:
+    """The client ``comp_id`` of the exchange ``own_id``.
+
+    ``on_change()`` is called when there is something to send.  What runs for the client belongs to ``tasks``.
+    """
+
+    def __init__(
+        self,
+        own_id: str,
+        comp_id: str,
+        settings: SessionSettings,
+        exchange: ExchangeClient,
+        reader: ExchangeReader,
+        all_reports: SharedReports,
+        log: SessionLog,
+        tasks: asyncio.TaskGroup,
+        on_change: Callable[[FixClient], None],
+    ) -> None:
+        self.comp_id = comp_id
+        self.settings = settings
+        self._own_id = own_id
+        self._name = f"{own_id}/{comp_id}"
+        self._exchange = exchange
+        self._reader = reader
+        self._all_reports = all_reports
+        self._log = log
+        self._tasks = tasks
+        self._on_change: Callable[[], None] = partial(on_change, self)
+        #: There is one from the first Logon until another gateway has the session.
+        self._trader: FixTrader | None = None
+        self._epoch = 0
+        #: The start of the period of the last Logon.
+        self._period: int | None = 0
+        #: Some libraries count the Logout that refuses a Logon.  They then skip messages, as if they had read them.
+        self._may_skip = False
+        #: Types and bodies of rejections that the client may not have read when its numbers began again.
+        self._rejections: list[tuple[str, str]] = []
+        self._running: list[asyncio.Task[None]] = []
+        self._seat: Seat | None = None
+        #: Whether the client wants its orders to be cancelled when it has lost its connection.
+        self._cancels = False
+        self._is_preparing = asyncio.Lock()
+        #: Set while the client has no connection.
+        self._is_away = asyncio.Event()
+        self._is_away.set()
+
+    # --- the session -----------------------------------------------------------------------------
+
+    async def prepare(self, logon: Message, link: ClientConnection, grantee: str = "") -> FixSession:
+        """The session for a client that logs on, which is this gateway's from then on unless it is connected.
+
+        The account has to be granted to ``grantee``, if there is one.  The text of a RefusedError is for the client.
+        """
+        try:
+            check_logon(logon, self._own_id, self.settings, time.time_ns())
+            async with self._is_preparing:
+                return await self._prepare(logon, link, grantee)
+        except RefusedError:
+            self._may_skip = True
+            raise
+
+    async def _prepare(self, logon: Message, link: ClientConnection, grantee: str) -> FixSession:
+        stored = await self._log.read(self._name)
+        # Also for a client that seems to be here: it may have been at another gateway since.
+        if self._trader is not None and stored.epoch != self._epoch:
+            self._lose()
+        if self._trader is not None and self._trader.session.is_connected:
+            return self._trader.session
+        self._reader.trader = grantee
+        await self._reader.last_report()  # the nodes refuse this without a grant
+        if not link.is_open:
+            raise LogonRefusedError("the client has not waited for the answer to its Logon", 0)
+        now = time.time_ns()
+        # Once more, because the exchange may have taken longer than the period lasted.
+        check_logon(logon, self._own_id, self.settings, now)
+        self._period = self._period_at(now)
+        begins_again = logon.get(141) == "Y" or self._is_over(stored)
+        if not begins_again:
+            await self._check_number(int(logon.get(34)), stored, now)
+        if self._trader is not None:
+            await self._go_on(self._trader, int(logon.get(34)), begins_again=begins_again)
+        if self._trader is None:
+            self._trader = await self._take_over(logon, now)
+            self._running = [self.start(run) for run in (self._trader.trade(), self._trader.keep())]
+        self._cancels = logon.get(8013) == "Y" and not self.settings.is_read_only
+        return self._trader.session
+
+    def _period_at(self, now: int) -> int | None:
+        """See :meth:`SessionSchedule.period_at`; without a schedule there is one period, from 0 on."""
+        return 0 if self.settings.schedule is None else self.settings.schedule.period_at(now)
+
+    def _is_over(self, stored: pb.GatewaySession) -> bool:
+        """Whether these numbers belong to an earlier period.  Those from before there was a schedule do not."""
+        return 0 < stored.began < (self._period or 0)
+
+    def _began(self, stored: pb.GatewaySession, now: int) -> int:
+        """When these numbers began, as far as a schedule needs that."""
+        return 0 if self.settings.schedule is None else stored.began or now
+
+    async def _check_number(self, number: int, stored: pb.GatewaySession, now: int) -> None:
+        """Refuse a Logon whose number is too low, and all after it until the numbers begin again.
+
+        Otherwise the client would be let in when its attempts have used up the difference, and the orders that it has
+        numbered meanwhile would count as executed.
+        """
+        remedy = "log on with ResetSeqNumFlag(141)=Y"
+        if stored.next_in == MUST_RESET:
+            raise LogonRefusedError(f"MsgSeqNum was too low in an earlier Logon; {remedy}", stored.next_out)
+        trader = self._trader
+        expected = stored.next_in if trader is None else trader.session.next_in
+        if number >= expected:
+            return
+        if trader is not None:
+            await self._hand_back(trader, begins_again=True)
+            stored = await self._log.read(self._name)
+        # Without a claim: another gateway at which the client is connected goes on, and stores its numbers again.
+        stored.next_in, stored.began = MUST_RESET, self._began(stored, now)
+        await self._log.store(stored)
+        raise LogonRefusedError(f"{too_low(expected, number)}; {remedy}", stored.next_out)
+
+    async def _go_on(self, trader: FixTrader, number: int, *, begins_again: bool) -> None:
+        """Keep the session for a Logon, unless something that the client has not read cannot come with its number."""
+        session = trader.session
+        self._may_skip &= number > session.next_in
+        last_lost = session.last_kept if self._may_skip else session.forgotten
+        if begins_again or last_lost >= session.read:
+            await self._hand_back(trader, begins_again=begins_again)
+            return
+        try:
+            await trader.store(reserves=True)
+        except SessionLostError:
+            self._lose()
+
+    async def _hand_back(self, trader: FixTrader, *, begins_again: bool) -> None:
+        """Put all that the client has sent into the log, and end the session here; it goes on as at another gateway."""
+        trader.tick(time.time_ns())
+        with suppress(SessionLostError):
+            await self._store_all(trader)
+        if begins_again:
+            # The log does not have them, and the client cannot send their orders again.
+            self._rejections += [each for each in trader.session.unread() if _is_rejection(*each)]
+        self._end()
+
+    async def _store_all(self, trader: FixTrader) -> None:
+        await trader.store()
+        while self._trader is trader and trader.has_waiting:
+            await trader.store()
+
+    async def _take_over(self, logon: Message, now: int) -> FixTrader:
+        """Go on where another gateway, or an earlier process, has left the session."""
+        claimed = await self._log.claim(self._name)
+        if not claimed.epoch:
+            raise RefusedError("the exchange has no room for another session; see `matchengine fix-session`")
+        self._epoch = claimed.epoch
+        told = await self._reader.last_report()
+        is_new = not claimed.next_in
+        if is_new:
+            claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = int(logon.get(34)), 1, 1, told
+        elif self._is_over(claimed):
+            claimed.next_in = claimed.answered = claimed.next_out = 1
+            claimed.began = 0
+        claimed.began = self._began(claimed, now)
+        # It is higher if the client had another account.
+        claimed.reported = min(claimed.reported, told)
+        numbers = {"next_in": claimed.next_in, "next_out": claimed.next_out, "answered": claimed.answered}
+        session = FixSession(self._own_id, self.comp_id, DICTIONARY, since=self._period or 0, **numbers)
+        if is_new:
+            # What the client has sent before may have been executed by a session that was forgotten.
+            session.doubt()
+        trader = FixTrader(
+            session,
+            self._exchange,
+            self._reader,
+            self._all_reports,
+            self._log,
+            claimed,
+            told,
+            self._on_change,
+            self.settings,
+        )
+        try:
+            await trader.store(reserves=True)
+        except SessionLostError:
+            raise RefusedError("another gateway has claimed the session") from None
+        await trader.recall()
+        return trader
+
+    def start(self, run: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Make a task of what runs for the client."""
+        return self._tasks.create_task(self._run(run))
+
+    async def _run(self, run: Coroutine[None, None, None]) -> None:
+        with self.alone():
+            await run
+
+    @contextmanager
+    def alone(self) -> Iterator[None]:
+        """Let an error end the session of this client, and nothing else."""
+        try:
+            yield
+        except SessionLostError:
+            self._lose()
+        except ForbiddenError as error:
+            self.dismiss(str(error))
+        except Exception as error:
+            if isinstance(error, MatchEngineError) and not isinstance(error, RefusedError):
+                raise  # the cluster does not serve the gateway any more
+            logger.exception("%(client)s: an unexpected error ends the session", {"client": self.comp_id})
+            self._end()
+
+    def _lose(self) -> None:
+        """Another gateway has the session."""
+        logger.info("%(client)s: another gateway has the session", {"client": self.comp_id})
+        self._end()
+
+    def dismiss(self, text: str) -> None:
+        """End the session at once, and tell the client why."""
+        if self._seat is not None and self._trader is not None:
+            session, link = self._trader.session, self._seat.link
+            session.log_out(text, time.time_ns())
+            session.disconnected(text)
+            self._flush()
+            self.log_off(link, text)
+        self._end()
+
+    def _end(self) -> None:
+        """Forget the session, which goes on from what is in the log."""
+        self._leave()
+        for task in self._running:
+            task.cancel()
+        self._trader, self._running = None, []
+
+    def tick(self, now: int) -> None:
+        """See :meth:`FixTrader.tick`; also log the client out at the end of its period."""
+        if self._trader is None:
+            return
+        with self.alone():
+            self._trader.tick(now)
+            if self._seat is not None and self._period_at(now) != self._period:
+                self._trader.session.log_out("the period of the session has ended", now, is_orderly=True)
+                self._on_change()
+
+    async def log_out(self, text: str) -> None:
+        """End the connection, and store the numbers that the session has then."""
+        trader = self._trader
+        if trader is None:
+            return
+        # It asks what the client has read, and notes the answer the next time.
+        trader.tick(time.time_ns())
+        trader.session.log_out(text, time.time_ns(), is_orderly=True)
+        self._on_change()
+        await self._is_away.wait()
+        trader.tick(time.time_ns())
+        with suppress(SessionLostError):
+            await self._store_all(trader)
+
+    # --- the connection --------------------------------------------------------------------------
+
+    def log_on(self, link: ClientConnection) -> None:
+        """Use a new connection, on which the client hears of its orders."""
+        assert self._trader is not None
+        self._leave()
+        self._trader.logged_on(link)
+        for kind, body in self._rejections:
+            self._trader.session.send_packed(
+                kind, [_POSS_RESEND + body.removeprefix(_POSS_RESEND)], time.time_ns(), is_kept=True
+            )
+        self._rejections = []
+        following = self.start(self._trader.follow(link))
+        renewing = self.start(self._trader.renew()) if self._cancels else None
+        market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self._on_change)
+        self._seat = Seat(link, following, renewing, market_data)
+        self._is_away.clear()
+        logger.info("%(client)s: logged on", {"client": self.comp_id})
+
+    def log_off(self, link: ClientConnection, reason: str) -> None:
+        """A connection has ended; the client may have a newer one already."""
+        if self._seat is not None and self._seat.link is link and self._trader is not None:
+            session = self._trader.session
+            session.disconnected(reason)
+            # It may have found the numbers too low, after a refusal by another gateway.
+            self._may_skip |= session.has_gap
+            self._leave()
+            logger.info("%(client)s: %(reason)s", {"client": self.comp_id, "reason": session.reason})
+
+    def _leave(self) -> None:
+        if self._seat is not None:
+            if self._seat.link.is_open:
+                self._seat.link.abort()
+            self._seat.following.cancel()
+            if self._seat.renewing is not None:
+                self._seat.renewing.cancel()
+            self._seat.market_data.close()
+            self._seat = None
+        self._is_away.set()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the client should wait."""
+        return self._trader is not None and self._trader.is_busy
+
+    def receive(self, messages: Sequence[Message]) -> None:
+        """Take messages of the client."""
+        if self._seat is None or self._trader is None:
+            return
+        for message in messages:
+            if message.type in MARKET_DATA:
+                self._seat.market_data.receive(message)
+        self._trader.receive([message for message in messages if message.type not in MARKET_DATA])
+        if self._trader.session.lacks_some:
+            self._trader.session.lacks_some = False
+            self._seat.following.cancel()
+            self._seat = self._seat._replace(following=self.start(self._trader.follow_again(self._seat.link)))
+
+    def flush(self) -> None:
+        """Send what there is, as soon as its numbers are reserved."""
+        with self.alone():
+            self._flush()
+
+    def _flush(self) -> None:
+        if self._seat is None or self._trader is None:
+            return
+        session, link = self._trader.session, self._seat.link
+        if session.output:
+            if not self._trader.may_send():
+                return
+            link.write(bytes(session.output))
+            session.output.clear()
+        if not session.is_connected:
+            # The connection may last longer, if the client does not read.
+            if self._seat.renewing is not None:
+                self._seat.renewing.cancel()
+            link.close()
+        elif not self._trader.is_busy:
+            link.read_on()
+
+
+def _is_rejection(kind: str, body: str) -> bool:
+    """Whether a message rejects an order, or a change of one."""
+    return kind == "9" or "\x01150=8\x01" in f"\x01{body}"
+
+
+class Seat(NamedTuple):
+    """A connection, and the tasks that run for it."""
+
+    link: ClientConnection
+    following: asyncio.Task[None]
+    renewing: asyncio.Task[None] | None
+    market_data: MarketData

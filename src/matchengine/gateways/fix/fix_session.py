@@ -1,0 +1,598 @@
+"""A FIX session: the numbers of its messages, and what was sent, over any number of connections.
+
+Rules of this file.  Messages are processed in the order of their numbers.  One that comes too early waits until those
+before it have been sent again.  One that comes too late is ignored if its sender says so (PossDupFlag); otherwise the
+two sides disagree about the numbers, and the connection ends.  Messages of the application and Rejects are sent again;
+all others are replaced by a gap fill.  A ResendRequest and a Logout are answered whatever their number is, because each
+side may have to ask for something before it can deliver what the other has asked for.  A session that another process
+has begun also asks for messages that were processed there, because their answers may be lost.  No change of the numbers
+lets a message pass in silence: one that cannot be executed safely is answered without that.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from matchengine.gateways.fix.codec import BEGIN, Fields, Message, frame, pack
+from matchengine.gateways.fix.dictionary import (
+    COMP_ID,
+    INVALID_TYPE,
+    REASONS,
+    SENDING_TIME,
+    WRONG_VALUE,
+    Dictionary,
+    Problem,
+)
+from matchengine.gateways.fix.messages import REQUEST_IDS
+from matchengine.gateways.fix.times import format_time, parse_time
+
+HEARTBEAT: Final = "0"
+TEST_REQUEST: Final = "1"
+RESEND_REQUEST: Final = "2"
+REJECT: Final = "3"
+SEQUENCE_RESET: Final = "4"
+LOGOUT: Final = "5"
+LOGON: Final = "A"
+BUSINESS_REJECT: Final = "j"
+_MASS_CANCEL: Final = "q"
+_SESSION_TYPES: Final = frozenset([HEARTBEAT, TEST_REQUEST, RESEND_REQUEST, REJECT, SEQUENCE_RESET, LOGOUT, LOGON])
+_ALWAYS_ANSWERED: Final = frozenset([LOGOUT, RESEND_REQUEST])
+#: All message types of FIX 4.4.
+_TYPES: Final = frozenset(
+    [*"0123456789ABCDEFGHJKLMNPQRSTVWXYZabcdefghijklmnopqrstuvwxyz"]
+    + [f"A{letter}" for letter in "ABCDEFGHIJKLMNOPQRSTUVWXYZ"]
+    + [f"B{letter}" for letter in "ABCDEFGH"]
+)
+
+SECOND: Final = 1_000_000_000
+#: How far the clocks of both sides may differ.
+_ACCURACY: Final = 120 * SECOND
+#: The interval in which the other side is expected to say something, if its HeartBtInt is 0.
+_WITHOUT_HEARTBEATS: Final = 30 * SECOND
+#: How long the other side may take to answer a Logout.
+_LOGOUT: Final = 2 * SECOND
+#: After this time, what was not sent again is requested once more.
+_RESEND: Final = 10 * SECOND
+#: Messages that are kept for a ResendRequest, and the rest of their row; older ones are replaced by a gap fill.
+MOST_KEPT: Final = 10_000
+#: Messages of a row, which are kept and forgotten together.
+_MOST_IN_ROW: Final = 100
+#: Bytes of all kept bodies.  A client may ask for them at once, and is disconnected if they are too many to read.
+_MOST_KEPT_BYTES: Final = 4 * 2**20
+#: Messages that may wait for those before them; further ones are dropped, because they will be sent again.
+_MOST_EARLY: Final = 1_000
+#: Bytes that may wait to be taken; a side that causes more of them at a time than this asks for too much.
+_MOST_OUTPUT: Final = 16 * 2**20
+
+#: Characters of a text that a message repeats from one that is not valid.  Answers are kept, and could fill the memory.
+_MOST_REPEATED: Final = 64
+#: Where an answer goes through other firms: the fields of the request, and those of its answer.
+_ROUTES: Final = ((115, 128), (116, 129), (144, 145), (128, 115), (129, 116), (145, 144))
+
+
+class _SentRow(msgspec.Struct, frozen=True, gc=False):
+    """``count`` messages from the number ``first`` on, as they are needed to send them again.
+
+    Sessions keep many and hardly ever read them, so the bodies of a row are one object, in MessagePack.
+    """
+
+    first: int
+    count: int
+    kind: str
+    sending_time: str
+    bodies: bytes
+    #: Of the bodies as they are sent.
+    size_bytes: int
+
+
+class FixSession:
+    """The session between ``own_id`` and ``peer_id``.  It goes on where another process has left it.
+
+    Times are in nanoseconds since the epoch.  ``output`` collects the bytes to send on the present connection; the
+    owner takes them.  ``numbering`` counts how often the numbers have begun again.  The answers to the other side's
+    messages from ``answered`` up to ``next_in`` may be lost: when they are sent again, the application gets them with
+    ``is_known``.  So it gets those that were first sent before ``since``, and so belong to an earlier numbering.
+    """
+
+    def __init__(
+        self,
+        own_id: str,
+        peer_id: str,
+        dictionary: Dictionary,
+        *,
+        next_in: int = 1,
+        next_out: int = 1,
+        answered: int | None = None,
+        since: int = 0,
+    ) -> None:
+        self.own_id = own_id
+        self.peer_id = peer_id
+        self.next_in = next_in
+        self.next_out = next_out
+        self.output = bytearray()
+        self.numbering = 0
+        #: The other side has read all messages below this number, as far as it has said.
+        self.read = 1
+        #: The number of the last message that is kept.
+        self.last_kept = 0
+        #: The last message that was kept and is not any more; if it was not read, it cannot be sent again.
+        self.forgotten = 0
+        #: The other side has asked for such a message.  The application resets this, and tells it in new messages.
+        self.lacks_some = False
+        self.is_connected = False
+        #: When the other side sent its last Logon that began a connection, by its own clock.
+        self.began = 0
+        #: Why the last connection ended.
+        self.reason = ""
+        self.dictionary = dictionary
+        self._ids = f"49={own_id}\x0156={peer_id}\x01"
+        #: From the first of these numbers up to the second one, answers may be lost.
+        self._answered, self._known = next_in if answered is None else answered, next_in
+        self._since = since
+        #: Whether the messages from ``_answered`` on may never have been processed; see :meth:`doubt`.
+        self._is_in_doubt = False
+        #: The number that was expected when the connection began; 0 if the other side cannot have begun again unseen.
+        self._first_in = 0
+        self._sent: deque[_SentRow] = deque()
+        self._kept = self._kept_bytes = 0
+        self._heartbeat = 0
+        self._heard = self._spoke = 0
+        #: When the TestRequest was sent that a silent side has to answer, or 0.
+        self._tested = 0
+        #: When a Logout was sent that has no answer yet, or 0.
+        self._left = 0
+        #: Whether messages still count after that Logout.
+        self._is_orderly = False
+        #: Messages that came too early; None for those that were answered at once.
+        self._early: dict[int, Message | None] = {}
+        self._asked = 0
+
+    @property
+    def unanswered(self) -> int:
+        """The number of the first message whose answer may be lost, or is still to come from the application."""
+        return self._answered if self._answered < self._known else self.next_in
+
+    @property
+    def has_gap(self) -> bool:
+        """Whether the other side has yet to send messages again."""
+        return bool(self._early)
+
+    def unread(self) -> Iterator[tuple[str, str]]:
+        """The types and bodies of the kept messages of which the other side has not said that it has read them."""
+        for row in self._sent:
+            if row.first + row.count > self.read:
+                yield from (
+                    (row.kind, body) for body in msgspec.msgpack.decode(row.bodies)[max(0, self.read - row.first) :]
+                )
+
+    def doubt(self) -> None:
+        """Ask for all of the other side's messages so far, and only answer them: some may never have come."""
+        self._is_in_doubt = True
+        self._answered, self._known = 1, max(self._known, self._first_in)
+        self._first_in = 0
+
+    # --- the life of a connection ------------------------------------------------------------
+
+    def log_on(self, logon: Message, now: int) -> bool:
+        """Begin a connection with its first message; False, with ``reason``, if that is not valid."""
+        self.reason = logon_fault(logon, self.dictionary, now) or (
+            "" if (logon.get(49), logon.get(56)) == (self.peer_id, self.own_id) else REASONS[COMP_ID]
+        )
+        if self.reason:
+            return False
+        self.is_connected = True
+        self.output.clear()
+        self._early.clear()
+        self._heard = now
+        self.began = parse_time(logon.get(52))
+        self._tested = 0
+        self._left = self._asked = 0
+        self._answer_logon(logon, now)
+        return True
+
+    def _answer_logon(self, logon: Message, now: int) -> None:
+        number = int(logon.get(34))
+        resets = logon.get(141) == "Y"
+        skipped = self._take_early(max(self._early, default=0) + 1) if resets else []
+        if resets:
+            # The other side has read what was before when it has read anything that follows.
+            self.forgotten = int(self.last_kept >= self.read)
+            self.next_in = self.next_out = self._answered = self._known = 1
+            self.read, self.last_kept = 1, 0
+            self._sent.clear()
+            self._kept = self._kept_bytes = 0
+            self.numbering += 1
+        if number < self.next_in:
+            self._end_too_low(number, now)
+            return
+        own = self.next_out
+        # After a reset nothing can be missing, and QuickFIX/Go then names 2.
+        expected = own if resets else int(logon.get(789) or own)
+        if expected > own:
+            self.log_out(f"NextExpectedMsgSeqNum too high, expecting at most {own} but received {expected}", now)
+            self.is_connected = False
+            return
+        self._heartbeat = int(logon.get(108)) * SECOND
+        answer = [(98, "0"), (108, logon.get(108))]
+        self.send(LOGON, [*answer, (141, "Y")] if resets else answer, now)
+        self._reject_skipped(skipped, now)
+        self._first_in = self.next_in if own > 1 else 0
+        if expected == 1 and self._first_in:
+            self.doubt()
+        # A side that has named the number which it expects sends no ResendRequest.  All that it has not read is still
+        # kept: otherwise the gateway has begun this session anew from the log.
+        if expected < own:
+            self._send_again(max(1, expected), own, now)
+        if number == self.next_in:
+            self.next_in += 1
+        else:
+            self._early[number] = None
+        if self._answered < self._known:
+            self._ask(now, self._answered)
+        elif self._early:
+            self._ask(now, self.next_in)
+
+    def disconnected(self, reason: str) -> None:
+        """Note that the connection has ended."""
+        if self.is_connected:
+            self.is_connected = False
+            self.reason = reason
+
+    def log_out(self, text: str, now: int, *, is_orderly: bool = False) -> None:
+        """Ask the other side to end the connection; it ends without an answer, too.
+
+        If that ``is_orderly``, messages count until then: the numbers may begin again before they are sent again.
+        """
+        if self.is_connected and not self._left:
+            self.reason = text
+            self.send(LOGOUT, [(58, text)] if text else [], now)
+            self._left, self._is_orderly = now, is_orderly
+
+    def tick(self, now: int, *, is_reading: bool = True) -> None:
+        """Send what is due; call this about once a second.
+
+        The other side does not count as silent while this one ``is_reading`` nothing.
+        """
+        if not self.is_connected:
+            return
+        if not is_reading:
+            self._heard = now
+            self._tested = 0
+        if self._left:
+            if now - self._left >= _LOGOUT:
+                self.is_connected = False
+            return
+        if self._asked and now - self._asked >= _RESEND:
+            self._ask(now, self.next_in)
+        # A side that sends no heartbeats has to answer, too.  Otherwise it would seem to be here long after its end.
+        interval = self._heartbeat or _WITHOUT_HEARTBEATS
+        # One fifth more than the interval is for the way.
+        patience = interval * 6 // 5
+        if self._tested:
+            # Counted from the question: a clock that was set forward must not end connections.
+            if now - self._tested >= patience:
+                self.disconnected("no answer to a TestRequest")
+        elif now - self._heard >= patience:
+            self._tested = now
+            self.send(TEST_REQUEST, [(112, "TEST")], now)
+        elif self._heartbeat and now - self._spoke >= self._heartbeat:
+            self.send(HEARTBEAT, [], now)
+
+    # --- sending -----------------------------------------------------------------------------
+
+    def send(self, kind: str, fields: Fields, now: int, *, is_kept: bool = False) -> None:
+        """Send a message; one that ``is_kept`` is sent again if the other side asks for it, also when it comes back."""
+        self.send_packed(kind, [pack(fields)], now, is_kept=is_kept)
+
+    def send_packed(self, kind: str, bodies: Sequence[str], now: int, *, is_kept: bool = False) -> None:
+        """As :meth:`send`, for one or more messages with packed fields."""
+        first, time = self.next_out, format_time(now)
+        self.next_out += len(bodies)
+        self._spoke = now
+        if is_kept:
+            for start in range(0, len(bodies), _MOST_IN_ROW):
+                some = bodies[start : start + _MOST_IN_ROW]
+                # A copy, because the encoder's result keeps the spare room of its buffer.
+                packed = bytes(memoryview(msgspec.msgpack.encode(some)))
+                self._keep(_SentRow(first + start, len(some), kind, time, packed, sum(map(len, some))))
+        self._write(kind, first, time, bodies)
+
+    def _keep(self, row: _SentRow) -> None:
+        sent = self._sent
+        sent.append(row)
+        self.last_kept = row.first + row.count - 1
+        self._kept += row.count
+        self._kept_bytes += row.size_bytes
+        while sent and (self._kept_bytes > _MOST_KEPT_BYTES or self._kept - sent[0].count >= MOST_KEPT):
+            oldest = sent.popleft()
+            self.forgotten = oldest.first + oldest.count - 1
+            self._kept -= oldest.count
+            self._kept_bytes -= oldest.size_bytes
+
+    def ask_whether_read(self, now: int) -> None:
+        """Ask whether the other side has read everything before this message; ``read`` will tell."""
+        self.send(TEST_REQUEST, [(112, self.next_out)], now)
+
+    def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
+        if self.is_connected:
+            before, behind = f"{self._ids}34=", f"\x0152={sending_time}\x01"
+            self.output += b"".join([frame(kind, f"{before}{n}{behind}{body}") for n, body in enumerate(bodies, first)])
+            if len(self.output) > _MOST_OUTPUT:
+                self.disconnected("the client asks for too much at a time")
+
+    def _send_again(self, first: int, last: int, now: int) -> None:
+        """Send the kept messages from ``first`` to ``last`` again, and a gap fill for each row of others."""
+        if first > last:
+            return
+        time = format_time(now)
+        gap = first
+        for row in (each for each in self._sent if first < each.first + each.count and each.first <= last):
+            number, again = max(first, row.first), pack([(43, "Y"), (122, row.sending_time)])
+            bodies = msgspec.msgpack.decode(row.bodies)[number - row.first : last + 1 - row.first]
+            self._fill_gap(gap, number, time)
+            self._write(row.kind, number, time, [again + body for body in bodies])
+            gap = number + len(bodies)
+        self._fill_gap(gap, last + 1, time)
+
+    def _fill_gap(self, first: int, end: int, time: str) -> None:
+        if first < end:
+            self._write(SEQUENCE_RESET, first, time, [pack([(43, "Y"), (122, time), (123, "Y"), (36, end)])])
+
+    def reject(self, message: Message, problem: Problem, now: int) -> None:
+        """Say what is wrong with a message."""
+        fields = [*_route_back(message), (45, message.get(34)), (58, _text_of(problem))]
+        fields.append((372, message.type[:_MOST_REPEATED]))
+        if problem.tag is not None:
+            fields.append((371, str(problem.tag)))
+        # It may be the only answer to an order.
+        self.send(REJECT, [*fields, (373, str(problem.reason))], now, is_kept=True)
+
+    # --- receiving ---------------------------------------------------------------------------
+
+    def receive(self, message: Message, now: int) -> list[Message]:
+        """Take the next message; returns those for the application, in order, of which some may have waited."""
+        self._heard = now
+        self._tested = 0
+        found = self._take(message, now)
+        while self.next_in in self._early and self.is_connected:
+            early = self._early.pop(self.next_in)
+            if early is None:
+                self.next_in += 1
+            else:
+                found += self._take(early, now)
+        if self._asked and not self._early:
+            self._asked = 0
+        return found
+
+    def _take(self, message: Message, now: int) -> list[Message]:
+        text, kind = message.values.get(34, ""), message.type
+        if message.begin != BEGIN:
+            self.log_out("Incorrect BeginString", now)
+            return []
+        if not (text.isascii() and text.isdigit() and len(text) < 19):
+            self.log_out("MsgSeqNum(34) is missing or not a number", now)
+            return []
+        # After a Logout of this side, the others are not counted: they will be sent again.
+        if self._left and not self._is_orderly and kind not in _ALWAYS_ANSWERED:
+            return []
+        number = int(text)
+        is_reset = kind in _SESSION_TYPES and _is_reset(message)
+        is_free = is_reset or kind in _ALWAYS_ANSWERED
+        if number > self.next_in and not is_free:
+            self._wait_for_earlier(number, message, now)
+            return []
+        if number < self.next_in and not is_free and message.get(43) != "Y":
+            self._end_too_low(number, now)
+            return []
+        problem = self._header_problem(message, now) if message.is_correct else self._problem(message, now)
+        is_next = number == self.next_in and not is_reset
+        if problem is not None:
+            self.next_in += is_next
+            self.reject(message, problem, now)
+            if problem.reason in (COMP_ID, SENDING_TIME):
+                self.log_out("", now)
+                self.reason = _text_of(problem)
+            return []
+        if not (is_next or is_free):
+            return self._take_again(message, number, now)
+        self.next_in += is_next
+        if kind in _SESSION_TYPES:
+            self._answer(message, number, now)
+            return []
+        message.numbering = self.numbering
+        is_earlier = (
+            self._since and message.is_correct and message.get(43) == "Y" and parse_time(message.get(122)) < self._since
+        )
+        return self._pass_on_doubtful(message, now) if is_earlier else self._pass_on(message, now)
+
+    def _take_again(self, message: Message, number: int, now: int) -> list[Message]:
+        """Take a message that was processed before; the application gets it if the answer may be lost."""
+        if not self._answered <= number < self._known:
+            return []
+        if self._is_in_doubt and self._answered == 1 < number:
+            return []  # it answers an earlier request, and comes once more
+        if message.type == SEQUENCE_RESET:
+            self._answered = max(number + 1, int(message.get(36)))
+            # The gap may go on where nothing was processed yet.
+            self._skip_to(max(self.next_in, self._answered), now)
+            return []
+        self._answered = number + 1
+        if message.type in _SESSION_TYPES:
+            return []
+        message.is_known = True
+        return self._pass_on_doubtful(message, now) if self._is_in_doubt else self._pass_on(message, now)
+
+    def _pass_on_doubtful(self, message: Message, now: int) -> list[Message]:
+        """Have a message answered, but not executed, of which it is not known whether it has been."""
+        # The status of an order tells what has become of a request for it.  Nothing tells that of a mass cancellation.
+        if message.type == _MASS_CANCEL:
+            text = "this was sent before the numbers of the session were agreed, and may not have been executed"
+            self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
+            return []
+        message.is_known = True
+        return self._pass_on(message, now)
+
+    def _answer(self, message: Message, number: int, now: int) -> None:
+        """Act on a correct message of the session layer."""
+        answer: Callable[[Message, int, int], None] | None = {
+            HEARTBEAT: self._note_read,
+            TEST_REQUEST: self._answer_test,
+            RESEND_REQUEST: self._answer_resend_request,
+            SEQUENCE_RESET: self._reset_sequence,
+            LOGOUT: self._answer_logout,
+            LOGON: self._log_on_again,
+        }.get(message.type)
+        if answer is not None:
+            answer(message, number, now)
+
+    def _pass_on(self, message: Message, now: int) -> list[Message]:
+        """The message for the application, if that can have such a message."""
+        if message.is_correct:  # only a type that the dictionary has is checked
+            return [message]
+        # The other side may not know this type either: the two would answer each other for ever.
+        if message.type != BUSINESS_REJECT:
+            self.send(BUSINESS_REJECT, business_reject(message, 3, "Unsupported Message Type"), now, is_kept=True)
+        return []
+
+    def _note_read(self, message: Message, _number: int, _now: int) -> None:
+        """A Heartbeat may answer :meth:`ask_whether_read`."""
+        text = message.get(112)
+        if text.isascii() and text.isdigit() and len(text) < 19 and int(text) < self.next_out:
+            self.read = max(self.read, int(text))
+
+    def _answer_test(self, message: Message, _number: int, now: int) -> None:
+        self.send(HEARTBEAT, [(112, message.get(112))], now)
+
+    def _answer_resend_request(self, message: Message, number: int, now: int) -> None:
+        last = int(message.get(16))
+        newest = self.next_out - 1
+        first = max(1, int(message.get(7)))
+        self._send_again(first, min(last, newest) if last else newest, now)
+        self.lacks_some = self.lacks_some or max(first, self.read) <= self.forgotten
+        if first == 1 and self._first_in:
+            # A side that lacks even the first Logon has begun again, and its numbers are not too low only by chance.
+            self.doubt()
+            self._ask(now, 1)
+        if number > self.next_in:
+            self._wait_for_earlier(number, None, now)
+
+    def _reset_sequence(self, message: Message, number: int, now: int) -> None:
+        new = int(message.get(36))
+        # The number of a gap fill has been counted already.
+        least = self.next_in if _is_reset(message) else number + 1
+        if new < least:
+            self.reject(message, Problem(WRONG_VALUE), now)
+            return
+        self._skip_to(new, now)
+
+    def _skip_to(self, number: int, now: int) -> None:
+        """Expect this number next."""
+        self.next_in = number
+        self._reject_skipped(self._take_early(number), now)
+
+    def _take_early(self, end: int) -> list[Message]:
+        """Remove the messages below the number ``end`` that wait; returns those for the application."""
+        taken = [self._early.pop(number) for number in sorted(self._early) if number < end]
+        return [message for message in taken if message is not None and message.type not in _SESSION_TYPES]
+
+    def _reject_skipped(self, messages: Sequence[Message], now: int) -> None:
+        for message in messages:
+            if message.type in self.dictionary:
+                text = "a reset of the numbers has skipped this message, and it was not executed"
+                self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
+
+    def _answer_logout(self, _message: Message, _number: int, now: int) -> None:
+        # If both sides have sent one at the same time, the other one may not have read the last messages.
+        if not self._left:
+            self.send(LOGOUT, [], now)
+            self.reason = "logged out"
+        self.is_connected = False
+
+    def _log_on_again(self, message: Message, _number: int, now: int) -> None:
+        if _is_reset(message):
+            self._answer_logon(message, now)
+            return
+        self.log_out("already logged on; a second Logon must have ResetSeqNumFlag(141)=Y", now)
+
+    # --- numbers and checks ------------------------------------------------------------------
+
+    def _wait_for_earlier(self, number: int, message: Message | None, now: int) -> None:
+        """Keep a message until all earlier ones have come, and request those unless that has been done."""
+        if len(self._early) < _MOST_EARLY:
+            self._early[number] = message
+        if not self._asked:
+            self._ask(now, self.next_in)
+
+    def _ask(self, now: int, first: int) -> None:
+        self._asked = now
+        self.send(RESEND_REQUEST, [(7, first), (16, 0)], now)
+
+    def _end_too_low(self, number: int, now: int) -> None:
+        self.log_out(too_low(self.next_in, number), now)
+        self.is_connected = False
+
+    def _problem(self, message: Message, now: int) -> Problem | None:
+        if message.type not in _TYPES:
+            return Problem(INVALID_TYPE)
+        if message.type not in self.dictionary:
+            return None
+        return self.dictionary.check(message) or self._header_problem(message, now)
+
+    def _header_problem(self, message: Message, now: int) -> Problem | None:
+        """What is wrong with the sender, the receiver or the time of a message whose fields are correct."""
+        values = message.values
+        if values[49] != self.peer_id or values[56] != self.own_id:
+            return Problem(COMP_ID)
+        time = parse_time(values[52])
+        if abs(now - time) > _ACCURACY or (values.get(43) == "Y" and parse_time(values[122]) > time):
+            return Problem(SENDING_TIME)
+        return None
+
+
+def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
+    """What is wrong with a Logon whatever its session is, or ``""``."""
+    if logon.begin != BEGIN:
+        return f"BeginString(8) {logon.begin} is not supported; use {BEGIN}"
+    problem = dictionary.check(logon)
+    if problem is not None:
+        return f"invalid Logon: {_text_of(problem)}, tag {problem.tag}"
+    if abs(now - parse_time(logon.get(52))) > _ACCURACY:
+        return f"SendingTime(52) {logon.get(52)} is more than {_ACCURACY // SECOND} s from {format_time(now)}, UTC"
+    if logon.get(98) != "0":
+        return f"EncryptMethod(98) {logon.get(98)} is not 0"
+    if int(logon.get(108)) < 0:
+        return f"HeartBtInt(108) {logon.get(108)} is below 0"
+    return f"MsgSeqNum(34) {logon.get(34)} is below 1" if int(logon.get(34)) < 1 else ""
+
+
+def too_low(expected: int, number: int) -> str:
+    """FIX's words for a number that has been used before."""
+    return f"MsgSeqNum too low, expecting {expected} but received {number}"
+
+
+def business_reject(message: Message, reason: int, text: str) -> list[tuple[int, str | int]]:
+    """The fields that say why the application cannot process a message, with a BusinessRejectReason (380)."""
+    name = message.get(REQUEST_IDS[message.type]) if message.type in REQUEST_IDS else ""
+    named = [(379, name)] if 0 < len(name) <= _MOST_REPEATED else []
+    return [*_route_back(message), (45, message.get(34)), (58, text), (372, message.type), *named, (380, reason)]
+
+
+def _is_reset(message: Message) -> bool:
+    """Whether a message sets the next number whatever its own number is."""
+    return (message.type == SEQUENCE_RESET and message.get(123) != "Y") or (
+        message.type == LOGON and message.get(141) == "Y"
+    )
+
+
+def _route_back(message: Message) -> list[tuple[int, str]]:
+    routes = ((answer, message.get(request)) for request, answer in _ROUTES)
+    # A cut name would be that of another firm.
+    return [(answer, name) for answer, name in routes if 0 < len(name) <= _MOST_REPEATED]
+
+
+def _text_of(problem: Problem) -> str:
+    return REASONS[problem.reason]

@@ -1,0 +1,221 @@
+"""The process between FIX clients and a cluster.
+
+Rules of this file.  The gateway has no state that another one would miss: the numbers of its sessions are in the
+exchange's log, and so is what happens to orders.  Everything that a turn of the event loop has to say to a client goes
+out together.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import time
+from collections.abc import AsyncIterator, Callable, Mapping
+from typing import Final, NamedTuple
+
+from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.fix_client import FixClient
+from matchengine.gateways.fix.link import FixLink
+from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
+from matchengine.gateways.fix.session_log import SessionLog
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.replication.auth.contexts import server_contexts
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.handshakes import Handshakes
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.util.bind_errors import bind_failure
+from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
+from matchengine.venue.client.feeds import SharedReports
+
+logger = logging.getLogger(__name__)
+
+_TICK_S: Final = 1.0
+#: Between two attempts to connect with the cluster.
+_PAUSE_S: Final = 1.0
+#: How long clients have to answer a Logout when the gateway stops, and the exchange to store their numbers.
+_GOODBYE_S: Final = 3.0
+#: How long commands wait for the exchange.  A command that was given up could still be executed.
+_PATIENCE_S: Final = 7 * 86_400.0
+#: Connections beyond one for each session: those that have not logged on yet, or never will.
+_MOST_STRANGERS: Final = 100
+
+
+class GatewayConfig(NamedTuple):
+    """Where the gateway listens, its CompID, and the sessions of clients by their CompIDs."""
+
+    address: str
+    comp_id: str
+    sessions: Mapping[str, SessionSettings]
+    #: Of the cluster's nodes.
+    nodes: str
+    #: A folder with the gateway's certificate, or "".
+    tls: str = ""
+    #: A folder with the certificate that clients see, who have to show theirs, or "".
+    client_tls: str = ""
+
+
+class FixGateway:
+    """Serves the sessions of ``config`` until :meth:`run` is cancelled."""
+
+    def __init__(self, config: GatewayConfig) -> None:
+        self._config = config
+        self._make_link: Callable[[], asyncio.Protocol] = lambda: FixLink(self)
+        self._client_tls = TlsFolder(config.client_tls) if config.client_tls else None
+        if self._client_tls is not None:
+            contexts = server_contexts(self._client_tls)
+            self._make_link = Handshakes(contexts, self._make_link, self._free_links)
+        self._cluster = ClusterIdentity()
+        self._tasks = asyncio.TaskGroup()
+        self._is_serving = False
+        self.clients: dict[str, FixClient] = {}
+        self._links: set[FixLink] = set()
+        #: Clients with something to send.
+        self._changed: dict[FixClient, None] = {}
+
+    async def run(self) -> None:
+        """Serve clients whenever there is a cluster.
+
+        Raises RefusedError if its feature level is too low, and WrongClusterError if another one takes its place.
+        """
+        task = asyncio.current_task()
+        assert task is not None
+        while True:
+            try:
+                await self._connect_and_serve()
+            except (NoLeaderError, SessionExpiredError, UnknownOutcomeError) as error:
+                if task.cancelling():
+                    raise asyncio.CancelledError from error  # a task group raises its error instead
+                logger.warning("waiting for the cluster: %(error)s", {"error": error})
+            await asyncio.sleep(_PAUSE_S)
+
+    async def _connect_and_serve(self) -> None:
+        """Begin with nothing but what is in the log, as a new process does."""
+        config = self._config
+        self._tasks = asyncio.TaskGroup()
+        try:
+            async with contextlib.AsyncExitStack() as stack:
+                exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
+                log = SessionLog(for_sessions)
+                # Its one stream has the reports of all clients, which are too many for a small window.
+                all_reports = (await stack.enter_async_context(self._reader(1, None))).shared_reports(
+                    lambda: exchange.session.leader
+                )
+                for comp_id, settings in config.sessions.items():
+                    reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
+                    self.clients[comp_id] = FixClient(
+                        config.comp_id, comp_id, settings, exchange, reader, all_reports, log, self._tasks, self.changed
+                    )
+                await self._serve(log, all_reports)
+        except BaseExceptionGroup as group:
+            # The first error has ended the other tasks.
+            error = group.exceptions[0]
+            for client in self.clients.values():
+                client.dismiss(f"the gateway has lost the exchange: {error}")
+            raise error from None
+        finally:
+            for link in [link for link in self._links if link.is_open]:
+                link.abort()
+
+    def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
+        return ExchangeReader(
+            self._config.nodes,
+            account=account,
+            timeout_s=_PATIENCE_S,
+            tls=self._config.tls,
+            max_unread_bytes=max_unread_bytes,
+            cluster=self._cluster,
+        )
+
+    @contextlib.asynccontextmanager
+    async def _exchange(self) -> AsyncIterator[ExchangeClient]:
+        nodes, tls = self._config.nodes, self._config.tls
+        async with ExchangeClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
+            # Only from now on: without a cluster, the log says why every few seconds.
+            exchange.timeout_s = _PATIENCE_S
+            yield exchange
+
+    async def _serve(self, log: SessionLog, all_reports: SharedReports) -> None:
+        host, _, port = self._config.address.rpartition(":")
+        async with self._tasks as tasks:
+            working = [tasks.create_task(log.run())]
+            await log.require_level(has_schedules=any(each.schedule for each in self._config.sessions.values()))
+            working += [tasks.create_task(all_reports.run()), tasks.create_task(self._tick())]
+            # Not earlier: a client that cannot connect tries its next gateway.
+            try:
+                server = await asyncio.get_running_loop().create_server(self._make_link, host.strip("[]"), int(port))
+            except OSError as error:
+                raise RefusedError(bind_failure("--listen", self._config.address)) from error
+            where = {"clients": ", ".join(self.clients), "address": self._config.address}
+            logger.info("FIX sessions of %(clients)s at %(address)s", where)
+            self._is_serving = True
+            try:
+                await asyncio.get_running_loop().create_future()
+            finally:
+                self._is_serving = False
+                server.close()
+                # After an error the tasks are cancelled, and nothing can be stored.
+                if not any(task.done() or task.cancelling() for task in working):
+                    await self._say_goodbye()
+
+    async def _say_goodbye(self) -> None:
+        """Log out all clients, and store the numbers that their sessions have then."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_GOODBYE_S):
+                await asyncio.gather(*(client.log_out("the gateway stops") for client in self.clients.values()))
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(_TICK_S)
+            expired = None if self._client_tls is None else self._client_tls.expired()
+            for link in list(self._links):
+                link.tick(expired)
+            for client in self.clients.values():
+                client.tick(time.time_ns())
+
+    # --- the links' side -----------------------------------------------------------------------
+
+    def _free_links(self) -> int:
+        return len(self.clients) + _MOST_STRANGERS - len(self._links)
+
+    def admit(self, link: FixLink) -> bool:
+        """Take a new connection, unless there are too many."""
+        if self._free_links() <= 0:
+            return False
+        self._links.add(link)
+        return True
+
+    def discard(self, link: FixLink) -> None:
+        """Forget a connection that has ended."""
+        self._links.discard(link)
+
+    def log_on(self, link: FixLink, logon: Message) -> None:
+        """Claim the session of a client whose Logon has come, and then begin it."""
+        client = self.clients[logon.get(49)]
+        if self._is_serving:
+            client.start(self._log_on(link, client, logon))
+        else:
+            link.abort()
+
+    async def _log_on(self, link: FixLink, client: FixClient, logon: Message) -> None:
+        try:
+            # Nodes without certificates know no grants.
+            link.begin(client, await client.prepare(logon, link, link.trader if self._config.tls else ""))
+        except RefusedError as error:
+            refusal = error if isinstance(error, LogonRefusedError) else LogonRefusedError(str(error))
+            link.refuse(f"{client.comp_id}: {error}", logout_for(logon, refusal, time.time_ns()))
+        except Exception:
+            link.abort()
+            raise
+
+    def changed(self, client: FixClient) -> None:
+        """Send what is new for a client at the end of this turn of the event loop."""
+        if not self._changed:
+            asyncio.get_running_loop().call_soon(self._flush)
+        self._changed[client] = None
+
+    def _flush(self) -> None:
+        changed, self._changed = self._changed, {}
+        for client in changed:
+            client.flush()

@@ -1,0 +1,257 @@
+"""Books, trades and the status of instruments for one FIX client, while it is connected.
+
+Rules of this file.  The next change of a book is sent when the client has read the last one, so a slow client gets
+fewer and larger changes.  Market data is never sent again: a client that has missed some subscribes again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from contextlib import aclosing
+from functools import partial
+from typing import Final, NamedTuple, TypeAlias
+
+from matchengine.errors import GapError, RefusedError
+from matchengine.gateways.fix import market_entries as market
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
+from matchengine.gateways.fix.market_entries import MarketEntries
+from matchengine.gateways.fix.reports import Body
+from matchengine.gateways.fix.times import format_time, parse_time
+from matchengine.venue.client.exchange import ExchangeReader
+
+_STATUS_REQUEST: Final = "e"
+_STATUS: Final = "f"
+_SNAPSHOT: Final = "W"
+_CHANGES: Final = "X"
+_REFUSED: Final = "Y"
+
+#: SubscriptionRequestType (263): a snapshot only, with updates from then on, or their end.
+_ONCE: Final = "0"
+_END: Final = "2"
+#: MDUpdateType (265).
+_INCREMENTAL: Final = "1"
+
+#: MDReqRejReason (281).
+_UNKNOWN_SYMBOL: Final = 0
+_DUPLICATE: Final = 1
+_TOO_SLOW: Final = 2
+_UNSUPPORTED_TYPE: Final = 8
+
+#: Streams from the nodes for one client: the book and the trades of 100 instruments.
+_MOST_STREAMS: Final = 200
+#: For so many of them counts a book by order, because the gateway keeps all of its orders.
+_BY_ORDER_STREAMS: Final = 20
+#: Levels or orders of a side.
+_MOST_LEVELS: Final = 1_000
+
+#: The type of a request, and the id that the client has given it.
+_RequestName: TypeAlias = tuple[str, str]
+_Telling: TypeAlias = Callable[[], Awaitable[None]]
+
+
+class _Wish(NamedTuple):
+    """The market data that a client has requested for one of its symbols."""
+
+    name: str
+    symbol: str
+    types: frozenset[str]
+    levels: int
+    is_incremental: bool
+    is_by_order: bool
+
+
+class _Subscription(NamedTuple):
+    """What runs for a request, and for how many streams it counts."""
+
+    tasks: set[asyncio.Task[None]]
+    streams: int
+
+
+class MarketData:
+    """The subscriptions on one connection of ``session``.
+
+    ``start(run)`` makes a task of what runs for the client.  ``until_read()`` waits until the client has read enough to
+    get more.
+    """
+
+    def __init__(
+        self,
+        session: FixSession,
+        reader: ExchangeReader,
+        start: Callable[[Coroutine[None, None, None]], asyncio.Task[None]],
+        until_read: Callable[[], Awaitable[None]],
+        on_change: Callable[[], None],
+    ) -> None:
+        self._session = session
+        self._reader = reader
+        self._start = start
+        self._until_read = until_read
+        self._on_change = on_change
+        self._subscriptions: dict[_RequestName, _Subscription] = {}
+
+    def close(self) -> None:
+        """End all subscriptions."""
+        for name in list(self._subscriptions):
+            self._end(name)
+
+    def receive(self, request: Message) -> None:
+        """Take a MarketDataRequest or a SecurityStatusRequest."""
+        if request.get(43) == "Y" and parse_time(request.get(122)) < self._session.began:
+            return  # it was for an earlier connection, and must not end or refuse what the client has requested since
+        if request.get(263) == _END:
+            self._end(_name_of(request))
+        elif _name_of(request) in self._subscriptions:
+            self._refuse(request, _DUPLICATE, "the id of this request is in use")
+        elif request.type == _STATUS_REQUEST:
+            self._begin(request, [partial(self._tell_status, request)], 1)
+        else:
+            self._begin_market_data(request)
+
+    def _begin_market_data(self, request: Message) -> None:
+        wishes, is_once = _wishes_of(request), request.get(263) == _ONCE
+        if not (wishes and wishes[0].types):
+            self._refuse(request, _UNKNOWN_SYMBOL, "NoMDEntryTypes(267) and NoRelatedSym(146) have to be above 0")
+        elif unknown := wishes[0].types - market.OFFERED:
+            offered = ", ".join(sorted(market.OFFERED))
+            self._refuse(request, _UNSUPPORTED_TYPE, f"MDEntryType(269) {min(unknown)} is not one of {offered}")
+        elif is_once and market.TRADE in wishes[0].types:
+            self._refuse(request, _UNSUPPORTED_TYPE, "trades need a subscription: SubscriptionRequestType(263) 1")
+        else:
+            parts = [self._tell_once] if is_once else [*self._parts(wishes[0].types)]
+            streams = len(parts) + (_BY_ORDER_STREAMS - 1) * wishes[0].is_by_order
+            self._begin(request, [partial(part, wish) for wish in wishes for part in parts], streams * len(wishes))
+
+    def _parts(self, types: frozenset[str]) -> Iterator[Callable[[_Wish], Awaitable[None]]]:
+        if types & market.OF_BOOK:
+            yield self._tell_book
+        if market.TRADE in types:
+            yield self._tell_trades
+        if types & market.OF_DAY:
+            yield self._tell_day
+
+    def _begin(self, request: Message, tellings: Iterable[_Telling], streams: int) -> None:
+        if streams + sum(each.streams for each in self._subscriptions.values()) > _MOST_STREAMS:
+            self._refuse(request, _TOO_SLOW, f"a client can follow {_MOST_STREAMS} streams")
+        else:
+            tasks = {self._start(self._guard(request, telling)) for telling in tellings}
+            self._subscriptions[_name_of(request)] = _Subscription(tasks, streams)
+
+    def _end(self, name: _RequestName) -> None:
+        if name in self._subscriptions:
+            for task in self._subscriptions.pop(name).tasks:
+                task.cancel()
+
+    async def _guard(self, request: Message, telling: _Telling) -> None:
+        """End a request, and tell the client why, if one of its symbols cannot be followed."""
+        name = _name_of(request)
+        try:
+            await telling()
+        except RefusedError as error:
+            self._refuse(request, _TOO_SLOW if isinstance(error, GapError) else _UNKNOWN_SYMBOL, str(error))
+            self._end(name)
+        else:
+            # It was a snapshot only.
+            tasks = self._subscriptions[name].tasks
+            tasks.difference_update([asyncio.current_task()])
+            if not tasks:
+                del self._subscriptions[name]
+
+    def _refuse(self, request: Message, reason: int, text: str) -> None:
+        if request.type != _STATUS_REQUEST:
+            self._send(_REFUSED, [(262, request.get(262)), (281, reason), (58, text)])
+        elif reason == _UNKNOWN_SYMBOL:
+            self._send_status(request, [(326, market.UNKNOWN_STATUS), (58, text)])
+        else:
+            self._send(BUSINESS_REJECT, business_reject(request, 0, text))
+
+    def _send(self, kind: str, body: Body) -> None:
+        self._session.send(kind, body, time.time_ns())
+        self._on_change()
+
+    def _send_status(self, request: Message, body: Body) -> None:
+        self._send(_STATUS, [(324, request.get(324)), (55, request.get(55)), *body])
+
+    def _send_changes(self, wish: _Wish, before: MarketEntries, now: MarketEntries) -> None:
+        if news := market.difference(before, now, wish.symbol):
+            self._send(_CHANGES, [(262, wish.name), *news])
+
+    # --- what happens ----------------------------------------------------------------------------
+
+    async def _books(self, wish: _Wish) -> AsyncGenerator[MarketEntries]:
+        """What the client wants to know of a book, again after each change."""
+        if wish.is_by_order:
+            async with aclosing(aiter(self._reader.follow_by_order(wish.symbol))) as all_queues:
+                async for queues in all_queues:
+                    yield market.queues_of(*queues.best(wish.levels), wish.types)
+        else:
+            async with aclosing(aiter(self._reader.follow(wish.symbol))) as books:
+                async for book in books:
+                    yield market.book_of(*book.best(wish.levels), wish.types)
+
+    async def _tell_once(self, wish: _Wish) -> None:
+        now: MarketEntries = {}
+        if wish.types & market.OF_BOOK:
+            async with aclosing(self._books(wish)) as books:
+                now |= await anext(books)
+        if wish.types & market.OF_DAY:
+            now |= market.day_of(await self._reader.instrument_status(wish.symbol), wish.types)
+        self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
+
+    async def _tell_book(self, wish: _Wish) -> None:
+        before: MarketEntries | None = None
+        async with aclosing(self._books(wish)) as books:
+            async for now in books:
+                if before is None or not wish.is_incremental:
+                    self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
+                else:
+                    self._send_changes(wish, before, now)
+                before = now
+                await self._until_read()
+
+    async def _tell_trades(self, wish: _Wish) -> None:
+        async with aclosing(self._reader.trades(wish.symbol)) as trades:
+            async for trade in trades:
+                date, _, clock = format_time(trade.exchange_time).partition("-")
+                entry: Body = [(279, market.NEW), (269, market.TRADE), (278, trade.trade_id), (55, wish.symbol)]
+                entry += [(270, trade.price), (271, trade.quantity), (272, date), (273, clock)]
+                self._send(_CHANGES, [(262, wish.name), (268, 1), *entry])
+                await self._until_read()
+
+    async def _tell_day(self, wish: _Wish) -> None:
+        """Send only changes, because a client replaces its book by a snapshot."""
+        before: MarketEntries = {}
+        async with aclosing(self._reader.follow_status(wish.symbol)) as statuses:
+            async for status in statuses:
+                now = market.day_of(status, wish.types)
+                self._send_changes(wish, before, now)
+                before = now
+                await self._until_read()
+
+    async def _tell_status(self, request: Message) -> None:
+        before: Body = []
+        async with aclosing(self._reader.follow_status(request.get(55))) as statuses:
+            async for status in statuses:
+                now = market.security_status(status)
+                # Nodes repeat the status to show that they are alive.
+                if now != before:
+                    self._send_status(request, now)
+                if request.get(263) == _ONCE or status.instrument.delisted:
+                    return
+                before = now
+                await self._until_read()
+
+
+def _name_of(request: Message) -> _RequestName:
+    return request.type, request.get(324 if request.type == _STATUS_REQUEST else 262)
+
+
+def _wishes_of(request: Message) -> list[_Wish]:
+    """What a MarketDataRequest asks for, by symbol."""
+    types = frozenset(request.all(269))
+    depth = int(request.get(264))
+    levels = depth if 0 < depth < _MOST_LEVELS else _MOST_LEVELS
+    is_incremental, is_by_order = request.get(265) == _INCREMENTAL, request.get(266) == "N"
+    return [_Wish(request.get(262), symbol, types, levels, is_incremental, is_by_order) for symbol in request.all(55)]

@@ -1,0 +1,145 @@
+"""The messages that the gateway understands, with the fields that it reads and the values that FIX 4.4 gives them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from matchengine.gateways.fix.dictionary import (
+    DATE,
+    DECIMAL,
+    FLAG,
+    TIME,
+    WHOLE,
+    WRONG_VALUE,
+    Dictionary,
+    Format,
+    Group,
+    Layout,
+    at_most,
+    one_of,
+)
+
+#: Names that go to the exchange or into answers, which are kept; no valid one is longer.
+_NAME: Final = at_most(64)
+
+FIELDS: Final = {
+    **dict.fromkeys((11, 37, 41, 55, 115, 116, 128, 129, 131, 144, 145, 262, 320, 324, 568, 581, 584, 710, 790), _NAME),
+    7: WHOLE,
+    16: WHOLE,
+    18: Format("[0-9A-Za-e](?: [0-9A-Za-e])*+", WRONG_VALUE),
+    21: one_of("1 2 3"),
+    34: WHOLE,
+    36: WHOLE,
+    38: DECIMAL,
+    40: Format("[1-9A-MP]", WRONG_VALUE),
+    43: FLAG,
+    44: DECIMAL,
+    45: WHOLE,
+    52: TIME,
+    54: Format("[1-9A-G]", WRONG_VALUE),
+    59: one_of("0 1 2 3 4 5 6 7"),
+    60: TIME,
+    97: FLAG,
+    98: WHOLE,
+    99: DECIMAL,
+    108: WHOLE,
+    110: DECIMAL,
+    111: DECIMAL,
+    122: TIME,
+    123: FLAG,
+    126: TIME,
+    141: FLAG,
+    146: WHOLE,
+    211: DECIMAL,
+    263: one_of("0 1 2"),
+    264: WHOLE,
+    265: one_of("0 1"),
+    266: FLAG,
+    267: WHOLE,
+    269: Format("[0-9A-C]", WRONG_VALUE),
+    384: WHOLE,
+    386: WHOLE,
+    432: DATE,
+    453: WHOLE,
+    464: FLAG,
+    530: one_of("1 2 3 4 5 6 7"),
+    559: one_of("0 1 2 3 4"),
+    569: one_of("0 1 2 3 4"),
+    585: one_of("1 2 3 4 5 6 7 8"),
+    715: DATE,
+    724: one_of("0 1 2 3"),
+    789: WHOLE,
+    835: one_of("0 1"),
+    836: one_of("0 1 2 3"),
+    8013: FLAG,
+}
+
+#: The messages of the session layer.
+SESSION: Final = {
+    "0": Layout(optional=frozenset({112})),
+    "1": Layout((112,)),
+    "2": Layout((7, 16)),
+    "3": Layout((45,), frozenset({58, 354, 355, 371, 372, 373})),
+    "4": Layout((36,), frozenset({123})),
+    "5": Layout(optional=frozenset({58, 354, 355})),
+    "A": Layout(
+        (98, 108), frozenset({95, 96, 141, 383, 464, 553, 554, 789, 8013}), {384: Group(372, frozenset({385}))}
+    ),
+}
+
+#: The groups that clients send most: parties and trading sessions.  Only their counts are checked.
+_USUAL_GROUPS: Final = {453: Group(448), 386: Group(336)}
+_SYMBOLS: Final = {146: Group(55)}
+#: What an order may have beyond instrument, side and type.
+_TERMS: Final = (1, 18, 38, 44, 59, 99, 110, 111, 126, 211, 432, 835, 836)
+
+
+def _request(
+    required: tuple[int, ...], optional: tuple[int, ...] = (), groups: Mapping[int, Group] = _USUAL_GROUPS
+) -> Layout:
+    return Layout(required, frozenset(optional), groups, is_open=True)
+
+
+#: Orders and what can be done with them.
+ORDERS: Final = {
+    "D": _request((11, 55, 54, 60, 40), _TERMS),
+    "F": _request((41, 11, 55, 54, 60), (1, 37)),
+    "G": _request((41, 11, 55, 54, 60, 40), (37, *_TERMS)),
+    "H": _request((11, 55, 54), (1, 790)),
+    "q": _request((11, 530, 60), (1, 54, 55), {}),
+}
+
+#: Questions: instruments, open orders, trades, positions, and the price of a quantity.
+QUERIES: Final = {
+    "x": _request((320, 559), (55, 263), {}),
+    "AF": _request((584, 585), (1, 54, 55), {}),
+    "AD": _request((568, 569), (11, 37, 54, 55, 263), {}),
+    "AN": _request((710, 724, 1, 581, 715, 60), (55, 263)),
+    "R": _request((131, 146), (), _SYMBOLS),
+}
+
+#: What a client can subscribe to.
+MARKET_DATA: Final = {
+    "V": _request((262, 263, 264, 267, 146), (265, 266), {267: Group(269), **_SYMBOLS}),
+    "e": _request((324, 55, 263), (), {}),
+}
+
+#: The tag of the id by which a BusinessMessageReject names a request, also one of a type that is not offered.
+REQUEST_IDS: Final = {
+    **dict.fromkeys(("D", "F", "G", "H", "q", "AB", "AC"), 11),
+    **dict.fromkeys(("E", "K", "L", "M"), 66),
+    **dict.fromkeys(("S", "Z", "i"), 117),
+    **dict.fromkeys(("c", "v", "x", "z"), 320),
+    "R": 131,
+    "V": 262,
+    "e": 324,
+    "g": 335,
+    "s": 548,
+    "AD": 568,
+    "AF": 584,
+    "AN": 710,
+    "BE": 923,
+}
+
+DICTIONARY: Final = Dictionary({**SESSION, **ORDERS, **QUERIES, **MARKET_DATA}, FIELDS)

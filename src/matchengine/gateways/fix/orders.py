@@ -1,0 +1,268 @@
+"""Translates the requests of clients to commands of the exchange.
+
+Rules of this file.  A field that changes what an order means is honoured, or refused by its name; all others are
+ignored.  Functions raise ValueError for what the exchange cannot do, with a text for the client.  Everything else is
+left to the exchange, which names the first broken rule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
+
+from matchengine.exchange.types import MAX_INT64
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.dictionary import LAST_TAG
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.times import parse_date, parse_time
+from matchengine.v1 import exchange_pb2 as pb
+
+#: Fields of a protobuf message by their names.  To make it of these is quicker than to set them one by one.
+_Fields: TypeAlias = dict[str, Any]
+
+#: Side (54).  The exchange does not tell a short sale from another one.
+SIDES: Final = {"1": pb.SIDE_BUY, "2": pb.SIDE_SELL, "5": pb.SIDE_SELL, "6": pb.SIDE_SELL}
+#: OrdType (40).
+_ORD_TYPES: Final = {
+    "1": pb.ORD_TYPE_MARKET,
+    "2": pb.ORD_TYPE_LIMIT,
+    "3": pb.ORD_TYPE_STOP,
+    "4": pb.ORD_TYPE_STOP_LIMIT,
+}
+#: TimeInForce (59).
+TIMES_IN_FORCE: Final = {
+    "": pb.TIME_IN_FORCE_DAY,
+    "0": pb.TIME_IN_FORCE_DAY,
+    "1": pb.TIME_IN_FORCE_GTC,
+    "2": pb.TIME_IN_FORCE_AT_THE_OPENING,
+    "3": pb.TIME_IN_FORCE_IOC,
+    "4": pb.TIME_IN_FORCE_FOK,
+    "6": pb.TIME_IN_FORCE_GTD,
+    "7": pb.TIME_IN_FORCE_AT_THE_CLOSE,
+}
+#: OrdType (40): an order whose price follows another one.
+PEGGED: Final = "P"
+#: ExecInst (18), which may have the first of these beside a peg.
+_POST_ONLY: Final = "6"
+PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
+TRAILING: Final = "a"
+#: PegMoveType (835): the price does not follow the market.
+FIXED: Final = "1"
+#: PegOffsetType (836): hundredths of a percent.
+BASIS_POINTS: Final = "1"
+#: ExecInst (18) that asks for nothing, or for what the exchange does anyway: not held, work, held, OK to cross, no
+#: change on corporate actions, and to stay through a failure or a halt.
+_IDLE_INSTRUCTIONS: Final = frozenset("125BEFHJ")
+_INSTRUCTIONS: Final = frozenset({_POST_ONLY, TRAILING, *PEGS})
+
+#: The values that are offered, of fields to which FIX gives more.
+_OFFERED: Final = {
+    54: ("Side", [*SIDES]),
+    40: ("OrdType", [*_ORD_TYPES, PEGGED]),
+    59: ("TimeInForce", [code for code in TIMES_IN_FORCE if code]),
+    121: ("ForexReq", ["N"]),
+    423: ("PriceType", ["2"]),
+    530: ("MassCancelRequestType", ["1", "7"]),
+    836: ("PegOffsetType", ["0", BASIS_POINTS]),
+}
+#: Fields that would change an order unless they are 0.
+_NOT_OFFERED: Final = {
+    12: "Commission",
+    65: "SymbolSfx",
+    152: "CashOrderQty",
+    168: "EffectiveTime",
+    192: "OrderQty2",
+    210: "MaxShow",
+    218: "Spread",
+    232: "NoStipulations",
+    236: "Yield",
+    388: "DiscretionInst",
+    389: "DiscretionOffsetValue",
+    516: "OrderPercent",
+    625: "TradingSessionSubID",
+    640: "Price2",
+    837: "PegLimitType",
+    838: "PegRoundDirection",
+    847: "TargetStrategy",
+    849: "ParticipationRate",
+}
+DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 211})
+#: The types of orders that need a field.  In all others, 0 there stands for "none".
+_NEEDED_BY: Final = {44: ("2", "4"), 99: ("3", "4"), 110: (), 211: ()}
+
+
+def check_account(message: Message, settings: SessionSettings) -> None:
+    """Refuse a message that names another account."""
+    named = message.values.get(1)
+    if named and named not in (settings.account_name, str(settings.account)):
+        raise ValueError(f"Account(1) {named[:40]!r} is not {account_of(settings)}, the account of this session")
+
+
+def account_of(settings: SessionSettings) -> str:
+    """Account (1), as the client of a session knows it."""
+    return settings.account_name or str(settings.account)
+
+
+def plain_request(message: Message) -> Message:
+    """A checked message of the types D, F, G or q, with numbers as the exchange reads them and no idle values."""
+    # Whatever else a request to cancel says, the order is safer without it.
+    if message.type == "F":
+        return message
+    _check_offered(message)
+    values = dict(message.values)
+    for tag in DECIMALS.intersection(values):
+        values[tag] = plain_number(values[tag])
+        if tag in _NEEDED_BY and is_zero(values[tag]) and values.get(40) not in _NEEDED_BY[tag]:
+            del values[tag]
+    if 18 in values and (instructions := set(values.pop(18).split()) - _IDLE_INSTRUCTIONS):
+        if unknown := instructions - _INSTRUCTIONS:
+            raise ValueError(f"ExecInst(18) {min(unknown)} is not one of {', '.join(sorted(_INSTRUCTIONS))}")
+        values[18] = " ".join(sorted(instructions))
+    return Message(message.begin, message.type, values)
+
+
+def check_values(message: Message, offered: Mapping[int, tuple[str, list[str]]]) -> None:
+    """Refuse other values than those ``offered``, which has them by tag, with the name of the field."""
+    values = message.values
+    for tag, (name, some) in offered.items():
+        if tag in values and values[tag] not in some:
+            raise ValueError(f"{name}({tag}) {values[tag][:40]} is not one of {', '.join(some)}")
+
+
+def _check_offered(message: Message) -> None:
+    check_values(message, _OFFERED)
+    values = message.values
+    for tag in _NOT_OFFERED.keys() & values.keys():
+        if not is_zero(values[tag]):
+            raise ValueError(f"{_NOT_OFFERED[tag]}({tag}) {values[tag][:40]} is not offered; leave the field out")
+    if 111 in values and is_zero(values[111]):
+        raise ValueError("MaxFloor(111) 0 would hide the whole order; leave the field out, or show a part")
+    if (tag := max(values)) > LAST_TAG:
+        raise ValueError(f"tag {tag} is not a field of FIX 4.4, and could change the order; leave it out")
+
+
+# Orders of one time have few prices and quantities.
+@lru_cache(maxsize=4096)
+def plain_number(text: str) -> str:
+    """FIX allows ``23.`` and ``.5``."""
+    return f"{Decimal(text):f}"
+
+
+def is_zero(number: str) -> bool:
+    """Whether a decimal number is 0."""
+    return not number.strip("-0.")
+
+
+def command_of(message: Message, settings: SessionSettings, make: Callable[..., pb.Command] = pb.Command) -> pb.Command:
+    """The command for what :func:`plain_request` has returned; ``make`` makes it of its fields."""
+    if settings.is_read_only:
+        raise ValueError("this session is read-only: it cannot send, change or cancel orders")
+    check_account(message, settings)
+    account, prevention = settings.account, {"self_trade": int(settings.self_trade)} if settings.self_trade else {}
+    if message.type == "D":
+        return make(account=account, new_order=_order(message) | prevention)
+    symbol = message.get(55)
+    if message.type == "F":
+        return make(account=account, symbol=symbol, cancel={"orig_text_id": message.get(41)})
+    if message.type == "G":
+        return make(account=account, symbol=symbol, replace=_replacement(message) | prevention)
+    return make(account=account, symbol=symbol, cancel_all=_mass_cancel(message))
+
+
+def _order(message: Message) -> _Fields:
+    values = message.values
+    time_in_force = TIMES_IN_FORCE[values.get(59, "")]
+    order: _Fields = {
+        "text_id": values[11],
+        "symbol": values[55],
+        "side": SIDES[values[54]],
+        "quantity": _quantity(message),
+        "price": values.get(44, ""),
+        "time_in_force": time_in_force,
+    }
+    if values[40] == PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
+        order |= _pegged(message)
+    else:
+        order["ord_type"] = _ORD_TYPES[values[40]]
+        for tag, name in ((44, "Price"), (99, "StopPx")):
+            if tag not in values and values[40] in _NEEDED_BY[tag]:
+                raise ValueError(f"OrdType(40) {values[40]} needs a {name}({tag})")
+    if 99 in values:
+        order["stop_price"] = values[99]
+    if 18 in values:
+        order["post_only"] = _POST_ONLY in values[18]
+    if 110 in values:
+        order["min_quantity"] = values[110]
+    if 111 in values:
+        order["display_quantity"] = values[111]
+    if time_in_force == pb.TIME_IN_FORCE_GTD:
+        order["expire_time"] = _expire_time(message)
+    elif 126 in values or 432 in values:
+        # The order could live longer than its sender wants.
+        raise ValueError("ExpireTime(126) and ExpireDate(432) need a TimeInForce(59) 6")
+    return order
+
+
+def peg_of(message: Message) -> str:
+    """ExecInst (18) without post-only."""
+    return message.get(18).replace(_POST_ONLY, "").strip()
+
+
+def _pegged(message: Message) -> _Fields:
+    """An order whose price comes from the best prices, or whose stop price follows the trades."""
+    how, offset = peg_of(message), message.get(211)
+    is_fixed = message.get(835) == FIXED
+    is_trailing = how == TRAILING and bool(offset) and not is_fixed
+    if message.get(40) != PEGGED or message.get(99) or not (is_trailing or how in PEGS):
+        raise ValueError(
+            "a trailing stop has OrdType(40) P, ExecInst(18) a and PegOffsetValue(211), other pegged orders have "
+            "ExecInst(18) R, P or M; neither has a StopPx(99)"
+        )
+    if not is_trailing:
+        if message.get(836) == BASIS_POINTS:
+            raise ValueError("PegOffsetType(836) 1 is only for trailing stops")
+        return {"ord_type": pb.ORD_TYPE_LIMIT, "peg": PEGS[how], "peg_offset": offset, "floating": not is_fixed}
+    distance = offset.removeprefix("-")
+    return {
+        "ord_type": pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP,
+        "trail": f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance,
+    }
+
+
+def _expire_time(message: Message) -> int:
+    if message.get(126) or message.get(432):
+        time = parse_time(message.get(126)) if message.get(126) else parse_date(message.get(432))
+        return min(time, MAX_INT64)
+    raise ValueError("TimeInForce(59) 6 needs an ExpireTime(126) or an ExpireDate(432)")
+
+
+def _replacement(message: Message) -> _Fields:
+    values = message.values
+    if values[11] == values[41]:
+        # Reports about the order could not tell which of the two requests they answer.
+        raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
+    return {
+        "orig_text_id": values[41],
+        "text_id": values[11],
+        # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
+        "price": "" if values.get(835) == FIXED else values.get(44, ""),
+        "quantity": _quantity(message),
+        "post_only": _POST_ONLY in values.get(18, ""),
+    }
+
+
+def _mass_cancel(message: Message) -> pb.CancelAll:
+    is_for_symbol = message.get(530) == "1"
+    if is_for_symbol != bool(message.get(55)):
+        raise ValueError("MassCancelRequestType(530) is 1 with a Symbol(55), and 7 without one")
+    return pb.CancelAll(symbol=message.get(55), side=SIDES.get(message.get(54), pb.SIDE_UNSPECIFIED))
+
+
+def _quantity(message: Message) -> str:
+    quantity = message.values.get(38)
+    # An empty quantity would leave that of the order as it is.
+    if not quantity:
+        raise ValueError("OrderQty(38) is missing")
+    return quantity

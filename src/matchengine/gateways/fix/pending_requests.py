@@ -1,0 +1,89 @@
+"""Requests of a client whose first reports have not come in the feed of the account.
+
+Rules of this file.  A rejection is not in the feed, but has to reach the client between the reports of the requests
+around it.  So the first report of a request is held until the exchange has answered, and all rejections before it are
+sent.  The exchange executes requests in their order, so equal reports go to their requests in that order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.order_terms import FixTerms
+from matchengine.v1 import exchange_pb2 as pb
+
+#: By the type of a request: the ExecType of its first report, and the tag of the name that the order has there.
+FIRST_REPORTS: Final = {"D": ("0", 11), "F": ("4", 41), "G": ("5", 11)}
+#: A client that sends orders and reads nothing must not fill the memory.  The reports of older ones come all the same.
+_MOST_PENDING: Final = 10_000
+
+
+class FixRequest(msgspec.Struct, eq=False, gc=False):
+    """A message with its ``command``, or with the ``reason`` against it.  ``terms`` are those of its order."""
+
+    message: Message
+    terms: FixTerms = {}
+    command: pb.Command | None = None
+    reason: str = ""
+    is_held: bool = True
+
+    @property
+    def first_report(self) -> tuple[str, str]:
+        """The ExecType and the name by which the first report is found."""
+        kind, tag = FIRST_REPORTS[self.message.type]
+        return kind, self.message.values[tag]
+
+
+class PendingRequests:
+    """The requests in their order, and by their first reports."""
+
+    def __init__(self) -> None:
+        self._requests: dict[tuple[str, str], list[FixRequest]] = {}
+        self._in_order: OrderedDict[FixRequest, None] = OrderedDict()
+        self._has_released = asyncio.Event()
+
+    def __iter__(self) -> Iterator[FixRequest]:
+        return iter(self._in_order)
+
+    def add(self, request: FixRequest) -> None:
+        """Note a request that is about to be executed."""
+        self._requests.setdefault(request.first_report, []).append(request)
+        self._in_order[request] = None
+        if len(self._in_order) > _MOST_PENDING:
+            self.remove(next(iter(self)))
+
+    def first(self, exec_type: str, name: str) -> FixRequest | None:
+        """The request that the next such report answers, unless the exchange rejects it."""
+        some = self._requests.get((exec_type, name))
+        return some[0] if some else None
+
+    def naming(self, name: str) -> list[FixRequest]:
+        """The orders and replacements that give an order this ClOrdID."""
+        return [*self._requests.get(("0", name), ()), *self._requests.get(("5", name), ())]
+
+    def release(self, request: FixRequest) -> None:
+        """Let the reports of a request go to the client."""
+        request.is_held = False
+        self._has_released.set()
+
+    def remove(self, request: FixRequest) -> None:
+        """Forget a request whose report has come, or will not come."""
+        if request in self._in_order:
+            del self._in_order[request]
+            key = request.first_report
+            self._requests[key].remove(request)
+            if not self._requests[key]:
+                del self._requests[key]
+        self.release(request)
+
+    async def until_released(self, request: FixRequest) -> None:
+        """Return when a request is released or removed."""
+        while request.is_held:
+            self._has_released.clear()
+            await self._has_released.wait()

@@ -1,0 +1,74 @@
+"""The numbers of FIX sessions in the exchange's log, apart from those that go there with orders."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from matchengine.errors import RefusedError
+from matchengine.exchange.gateway_sessions import SCHEDULED_SESSIONS
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient
+
+#: In the place of ``next_in``: every number is too low, until the numbers begin again.
+MUST_RESET: Final = 2**63 - 1
+#: Changes of one request; it has to fit a log entry.
+_MOST_TOGETHER: Final = 256
+
+
+class SessionLostError(Exception):
+    """Another gateway has the session."""
+
+
+class SessionLog:
+    """Claims sessions and stores their numbers.  What waits while the exchange answers goes to it together.
+
+    ``exchange`` must be used for nothing else, because these commands wait until no other one is under way.
+    """
+
+    def __init__(self, exchange: ExchangeClient) -> None:
+        self._exchange = exchange
+        self._waiting: list[tuple[pb.GatewaySessionChange, asyncio.Future[pb.GatewaySession]]] = []
+        self._has_waiting = asyncio.Event()
+
+    async def require_level(self, *, has_schedules: bool) -> None:
+        """Raise RefusedError, in :meth:`run`, if the exchange cannot keep such sessions yet."""
+        await self.store(pb.GatewaySession(name="level", began=int(has_schedules)))
+
+    async def read(self, name: str) -> pb.GatewaySession:
+        """A session as it is, whichever gateway has it."""
+        # Without an epoch this changes nothing.
+        return await self._change(pb.SESSION_ACTION_STORE, pb.GatewaySession(name=name))
+
+    async def claim(self, name: str) -> pb.GatewaySession:
+        """Take a session over; the epoch is 0 if the exchange has no room for a new one."""
+        return await self._change(pb.SESSION_ACTION_CLAIM, pb.GatewaySession(name=name))
+
+    async def store(self, session: pb.GatewaySession) -> bool:
+        """Store the numbers of a session; False if another gateway has it now."""
+        stored = await self._change(pb.SESSION_ACTION_STORE, session)
+        if session.epoch and stored.epoch == session.epoch and stored.began != session.began:
+            # A node of an older program drops the field without a word.
+            raise RefusedError(
+                f"sessions with a schedule need feature level 0.{SCHEDULED_SESSIONS}; upgrade the nodes, and run "
+                "`matchengine cluster upgrade`"
+            )
+        return stored.epoch == session.epoch
+
+    async def _change(self, action: pb.SessionAction, session: pb.GatewaySession) -> pb.GatewaySession:
+        answered: asyncio.Future[pb.GatewaySession] = asyncio.get_running_loop().create_future()
+        self._waiting.append((pb.GatewaySessionChange(action=action, session=session), answered))
+        self._has_waiting.set()
+        return await answered
+
+    async def run(self) -> None:
+        """Send what waits, until cancelled."""
+        while True:
+            await self._has_waiting.wait()
+            some, self._waiting = self._waiting[:_MOST_TOGETHER], self._waiting[_MOST_TOGETHER:]
+            if not self._waiting:
+                self._has_waiting.clear()
+            sessions = await self._exchange.change_gateway_sessions([change for change, _ in some])
+            for (_, answered), session in zip(some, sessions, strict=True):
+                if not answered.done():
+                    answered.set_result(session)

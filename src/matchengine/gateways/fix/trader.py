@@ -1,0 +1,271 @@
+"""Trades for the account of one FIX session, as long as this gateway has it.
+
+Rules of this file.  The messages of a client are executed in their order: those that have come while the exchange was
+executing others go to it together.  With them goes the number after the last one.  The exchange stores it and executes
+the messages, or refuses both because another gateway has the session now.  Orders and other changes of the numbers wait
+for each other, so none is overtaken by an older one.  They do not wait for answers, which may take much longer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from matchengine.exchange.types import Reason
+from matchengine.gateways.fix.client_connection import ClientConnection
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.execution import MessageExecutor
+from matchengine.gateways.fix.fix_session import SECOND, FixSession
+from matchengine.gateways.fix.messages import QUERIES
+from matchengine.gateways.fix.orders import account_of
+from matchengine.gateways.fix.queries import Queries
+from matchengine.gateways.fix.report_feed import ReportFeed
+from matchengine.gateways.fix.session_log import SessionLog, SessionLostError
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.feeds import SharedReports
+
+#: Numbers of messages that are reserved before they are needed.
+_RESERVE: Final = 10_000
+#: Messages that are executed together.
+_MOST_TOGETHER: Final = 256
+#: For so long, orders outlive the connection of a client that wants them to end with it.
+OUTLIVED_S: Final = 10.0
+#: Why the exchange rejects the commands of a revoked trader, and those of a gateway that has lost the session.
+_NOT_GRANTED: Final = Reason.ACCOUNT_NOT_GRANTED.name
+
+
+class _Progress(NamedTuple):
+    """What the client has when it has read everything below the number ``read``.
+
+    These are the answers to its messages below ``answered``, and ``reported`` reports.  ``numbering`` is that of the
+    session.
+    """
+
+    read: int
+    answered: int
+    reported: int
+    numbering: int
+
+
+class FixTrader:
+    """Executes the messages of ``session``, and tells it what happens to the orders of the reader's account.
+
+    ``claimed`` has the epoch, and how many reports the client has read.  It may know more of them, up to ``told``.
+    ``on_change()`` is called when there is something to send.  Methods raise SessionLostError.
+    """
+
+    def __init__(
+        self,
+        session: FixSession,
+        exchange: ExchangeClient,
+        reader: ExchangeReader,
+        all_reports: SharedReports,
+        log: SessionLog,
+        claimed: pb.GatewaySession,
+        told: int,
+        on_change: Callable[[], None],
+        settings: SessionSettings,
+    ) -> None:
+        self.session = session
+        self.settings = settings
+        self._exchange = exchange
+        self._reader = reader
+        self._log = log
+        self._on_change = on_change
+        self._feed = ReportFeed(session, reader, all_reports, account_of(settings), claimed.reported, told, on_change)
+        self._execution = MessageExecutor(self._execute, reader, self._feed, settings)
+        self._queries = Queries(reader, self._execution, settings)
+        self._waiting: deque[Message] = deque()
+        self._has_waiting = asyncio.Event()
+        self._link: ClientConnection | None = None
+        self._read = _Progress(0, claimed.answered, claimed.reported, session.numbering)
+        #: What the client will have when it answers the last question.
+        self._asked: _Progress | None = None
+        #: What the exchange has stored, and for which numbering.
+        self._stored, self._stored_numbering = claimed, session.numbering
+        #: Numbers below this one may be used, whatever becomes of the change that is under way.
+        self._reserved = 0
+        #: How many of the waiting messages are taken to be executed and answered, and how many the exchange has got.
+        self._taken = self._executing = 0
+        self._in_order = asyncio.Lock()
+        self._must_store = asyncio.Event()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether so much waits that the client should wait, too."""
+        return len(self._waiting) > 4 * _MOST_TOGETHER
+
+    @property
+    def has_waiting(self) -> bool:
+        """Whether any of the client's messages are not answered yet."""
+        return bool(self._waiting)
+
+    def receive(self, messages: Sequence[Message]) -> None:
+        """Take messages of the client."""
+        self._waiting += messages
+        if self._waiting:
+            self._has_waiting.set()
+
+    # --- the numbers ---------------------------------------------------------------------------
+
+    def may_send(self) -> bool:
+        """Whether the numbers of all messages so far are reserved; if not, that is done soon."""
+        session = self.session
+        if session.next_out <= self._reserved and session.numbering == self._stored_numbering:
+            return True
+        self._must_store.set()
+        return False
+
+    def logged_on(self, link: ClientConnection) -> None:
+        """The client has a new connection, on which it will not answer what it was asked before."""
+        self._link, self._asked = link, None
+
+    def tick(self, now: int) -> None:
+        """Ask what the client has read, and store what is new; call this about once a second."""
+        session, asked = self.session, self._asked
+        if asked is not None and asked.numbering == session.numbering and session.read >= asked.read:
+            self._read = asked
+        if asked is None or asked is self._read or asked.numbering != session.numbering:
+            self._ask(now)
+        if self._is_outdated():
+            self._must_store.set()
+
+    def _ask(self, now: int) -> None:
+        """Ask whether the client has read everything, unless it has said so."""
+        session, self._asked = self.session, None
+        if session.is_connected and session.last_kept >= session.read:
+            # What waits has no answer yet, also if it is being executed or was executed before.
+            # Those that come again may wait behind later ones.
+            answered = min([session.unanswered, *(int(message.get(34)) for message in self._of_this_numbering(0))])
+            self._asked = _Progress(session.next_out, answered, self._feed.position, session.numbering)
+            session.ask_whether_read(now)
+            self._on_change()
+
+    def _of_this_numbering(self, first: int) -> Iterator[Message]:
+        """The waiting messages from ``first`` on that the client could repeat, as it has not begun to count again."""
+        numbering = self.session.numbering
+        return (message for message in islice(self._waiting, first, None) if message.numbering == numbering)
+
+    def _is_outdated(self) -> bool:
+        """Whether the exchange should have other numbers, although no order brings them there."""
+        stored, session = self._stored, self.session
+        if not session.is_connected:
+            return stored != self._numbers()
+        has_read = (self._read.answered, self._read.reported) != (stored.answered, stored.reported)
+        return has_read or session.next_out + _RESERVE // 2 > stored.next_out
+
+    def _numbers(self) -> pb.GatewaySession:
+        """What the next gateway needs when the messages that are being executed have been."""
+        session, read = self.session, self._read
+        waiting = self._of_this_numbering(self._executing)
+        new = next((message for message in waiting if not message.is_known), None)
+        next_in = session.next_in if new is None else int(new.get(34))
+        return pb.GatewaySession(
+            name=self._stored.name,
+            epoch=self._stored.epoch,
+            next_in=next_in,
+            next_out=session.next_out + _RESERVE * session.is_connected,
+            answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
+            reported=read.reported,
+            began=self._stored.began,
+        )
+
+    async def keep(self) -> None:
+        """Store numbers that no order brings to the exchange, until cancelled."""
+        while True:
+            await self._must_store.wait()
+            await self.store()
+            self._on_change()
+
+    async def store(self, *, reserves: bool = False) -> None:
+        """Store the numbers as they are, or with a reserve for a client that is about to log on."""
+        async with self._in_order:
+            self._must_store.clear()
+            numbering, numbers = self.session.numbering, self._numbers()
+            numbers.next_out += _RESERVE * reserves
+            self._reserved = min(self._reserved, numbers.next_out)
+            if not await self._log.store(numbers):
+                raise SessionLostError
+            self._note_stored(numbers, numbering)
+
+    def _note_stored(self, numbers: pb.GatewaySession, numbering: int) -> None:
+        self._stored, self._stored_numbering = numbers, numbering
+        self._reserved = numbers.next_out
+
+    # --- what happens to the orders ------------------------------------------------------------
+
+    async def follow(self, link: ClientConnection) -> None:
+        """Send all reports about the account's orders; for as long as the client is here."""
+        await self._feed.follow(link)
+
+    async def follow_again(self, link: ClientConnection) -> None:
+        """As :meth:`follow`, from the last report on of which the client has said that it has read it.
+
+        After a Logon, a client reads nothing before it has asked for what it has missed.  By then, the first reports of
+        very many are not kept any more.
+        """
+        await self._feed.go_back(self._read.reported)
+        await self.follow(link)
+
+    async def recall(self) -> None:
+        """See :meth:`ReportFeed.recall`."""
+        await self._feed.recall()
+
+    async def renew(self) -> None:
+        """Put off the end of the account's orders, until cancelled; it comes soon after that."""
+        end = pb.CancelAll(after=round(OUTLIVED_S * SECOND))
+        while True:
+            async with self._in_order:
+                await self._submit([pb.Command(account=self._reader.account, cancel_all=end)])
+            await asyncio.sleep(OUTLIVED_S / 3)
+
+    # --- what the client wants -----------------------------------------------------------------
+
+    async def trade(self) -> None:
+        """Execute the client's messages, until cancelled."""
+        while True:
+            await self._has_waiting.wait()
+            together = self._execution.take_together(islice(self._waiting, _MOST_TOGETHER))
+            self._taken = len(together) or 1
+            if together:
+                await self._execution.execute(together)
+            elif self._waiting[0].type in QUERIES:
+                is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
+                for answer in await self._queries.answer(self._waiting[0], is_behind=not is_reading):
+                    self._feed.send(answer)
+            else:
+                await self._execution.look_and_execute(self._waiting[0])
+            was_busy = self.is_busy
+            for _ in range(self._taken):
+                self._waiting.popleft()
+            self._executing = 0
+            if not self._waiting:
+                self._has_waiting.clear()
+            if was_busy:
+                self._on_change()
+
+    async def _execute(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+        """Let the exchange execute the commands for the messages that :meth:`trade` has taken."""
+        async with self._in_order:
+            # Not before: a change of the numbers that is under way must not count them.
+            self._executing = self._taken
+            return await self._submit(commands)
+
+    async def _submit(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+        """Let the exchange execute commands, and store the numbers with them."""
+        numbering, numbers = self.session.numbering, self._numbers()
+        commands[0].session.CopyFrom(numbers)
+        commands[0].session_commands = len(commands)
+        for command in commands:
+            command.trader = self._reader.trader
+        self._reserved = min(self._reserved, numbers.next_out)
+        answer = await self._exchange.send(commands)
+        if any(report.reason == _NOT_GRANTED for report in answer) and not await self._log.store(numbers):
+            raise SessionLostError
+        self._note_stored(numbers, numbering)
+        return answer

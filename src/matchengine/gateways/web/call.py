@@ -1,0 +1,59 @@
+"""A request, by REST or by WebSocket."""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from math import inf
+from secrets import token_bytes
+from typing import Any, Final, NamedTuple
+
+from matchengine.gateways.web.numbers import NS_IN_MS
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.v1 import exchange_pb2 as pb
+
+#: Of an IdempotencyKey in the protocol.
+_NAME_BYTES: Final = 16
+
+
+class Call(NamedTuple):
+    """The parameters of a request, and the account that has signed it; 0 without a signature.
+
+    From ``deadline_s`` on, a time of the event loop, nothing more must be sent to the exchange for it.
+    ``client`` is the name under which it counts for the limits, and ``key`` has signed it.  ``name`` is the same
+    in all repetitions of a signed request, and in no other one.
+    """
+
+    parameters: Parameters
+    account: int = 0
+    deadline_s: float = inf
+    client: str = ""
+    key: ApiKey | None = None
+    name: bytes = b""
+    #: Whether the detail of a rejection is to have the figures of its rule.
+    wants_figures: bool = False
+
+    @property
+    def trader(self) -> str:
+        """The trader for whom the key was made, or ``""``."""
+        return "" if self.key is None else self.key.trader
+
+    def command(self, **fields: Any) -> pb.Command:
+        """A command for the account and the trader of the key."""
+        return pb.Command(account=self.account, trader=self.trader, **fields)
+
+    def as_new(self) -> Call:
+        """The call as one that repeats no other: a bot may mean two equal orders in one millisecond."""
+        return self._replace(name=token_bytes(_NAME_BYTES))
+
+    def idempotency_key(self, step: str) -> pb.IdempotencyKey:
+        """The key of one of the call's commands.  It is a hash, because no signature may get into the log."""
+        made_time = self.parameters.number("timestamp", 0) * NS_IN_MS
+        return pb.IdempotencyKey(name=self._hash(f"key of {step}"), made_time=made_time)
+
+    def client_id(self, purpose: str) -> str:
+        """An id in the place of one that the caller has not chosen; the same in all repetitions."""
+        return f"web-{self._hash(f'id of {purpose}').hex()[:22]}"
+
+    def _hash(self, text: str) -> bytes:
+        return blake2b(text.encode(), key=self.name, digest_size=_NAME_BYTES).digest()

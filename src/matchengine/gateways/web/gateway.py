@@ -1,0 +1,142 @@
+"""The state of the gateway: connections to the cluster, feeds that it follows there, and keys of clients."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple, TypeVar
+
+from matchengine.gateways.web.account_feed import AccountFeed
+from matchengine.gateways.web.api_errors import BAD_SYMBOL, ApiError, wrong
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.cluster_watch import ClusterWatch
+from matchengine.gateways.web.connection import Backlog
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
+from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
+from matchengine.gateways.web.markets import Market, market_of
+from matchengine.gateways.web.order_session import OrderSession
+from matchengine.gateways.web.shared_feed import SharedFeeds
+from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
+
+#: Feeds of each kind.  An account may have tens of thousands of orders and fills in memory, a market as many trades.
+_MOST_FEEDS: Final = 256
+#: An instrument that is not known is looked for again, but not more often than this.
+_LOOK_AGAIN_S: Final = 1.0
+#: Markets that are read at the same time for one request about several, and for all such requests.
+_AT_ONCE: Final = 8
+_AT_ONCE_FOR_ALL: Final = 32
+
+T = TypeVar("T")
+
+
+class Settings(NamedTuple):
+    """The settings of a gateway.  ``quote`` is the asset of prices where a symbol does not name one."""
+
+    addresses: Sequence[str]
+    keys: KeyFile
+    tls: TlsPath = ""
+    quote: str = "USD"
+    limits: WebLimits = DEFAULT_LIMITS
+
+
+class WebGateway:
+    """Connects to the cluster when the first request needs it; :meth:`close` ends everything."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.settings = settings
+        # One for all connections, also for later ones: the gateway keeps to the cluster that has answered first.
+        cluster = ClusterIdentity()
+        self._new_reader = partial(ExchangeReader, settings.addresses, tls=settings.tls, cluster=cluster)
+        self.reader = self._new_reader(max_unread_bytes=GATEWAY_UNREAD_BYTES)
+        #: For the reads of each second, for which no request waits.
+        self._background = self._new_reader(background=True)
+        self.orders = OrderSession(settings.addresses, settings.tls, cluster)
+        self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
+        self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
+        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS, are_kept=False)
+        self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
+        self.backlog = Backlog()
+        self.limiter = RequestLimiter(settings.limits)
+        self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
+        self._markets: dict[str, Market] = {}
+        self._looked_s = -_LOOK_AGAIN_S
+
+    def _trade_feed(self, symbol: str) -> TradeFeed:
+        return TradeFeed(self.reader, self._background, self._known(symbol))
+
+    def _book_feed(self, symbol: str) -> BookFeed:
+        return BookFeed(self.reader, symbol)
+
+    def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
+        account, trader = owner
+        return AccountFeed(self._new_reader(account=account, trader=trader, max_unread_bytes=GATEWAY_UNREAD_BYTES))
+
+    def feed_of(self, call: Call) -> AccountFeed:
+        """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
+        return self.accounts.get((call.account, call.trader))
+
+    async def close(self) -> None:
+        """End all feeds, and close all connections to the cluster."""
+        await asyncio.gather(self.trades.close(), self.books.close(), self.accounts.close(), self.cluster.close())
+        await self.orders.close()
+        await self.reader.close()
+        await self._background.close()
+
+    # --- markets ---------------------------------------------------------------------------
+
+    async def markets(self) -> dict[str, Market]:
+        """All markets by their symbols, as they are now."""
+        listed = await self.reader.instruments()
+        self._looked_s = asyncio.get_running_loop().time()
+        known = (each for each in listed.instruments if not each.delisted)
+        self._markets = {each.symbol: market_of(each, self.settings.quote) for each in known}
+        return self._markets
+
+    async def market(self, symbol: str) -> Market:
+        """The market with this symbol; ApiError if there is none."""
+        if symbol not in self._markets and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
+            await self.markets()
+        return self._known(symbol)
+
+    def _known(self, symbol: str) -> Market:
+        if symbol not in self._markets:
+            raise _not_listed(symbol)
+        return self._markets[symbol]
+
+    async def market_of_stream(self, name: str) -> Market:
+        """The market whose symbol is ``name``, or else is that in lower case, as streams usually have it."""
+        found = _find_any_case(self._markets, name) or _find_any_case(await self.markets(), name)
+        if found is None:
+            raise _not_listed(name)
+        return found
+
+    async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
+        """Phase and rules of each market."""
+        return await self.read_each(markets, self.reader.instrument_status)
+
+    async def read_each(self, markets: Sequence[Market], read: Callable[[str], Awaitable[T]]) -> list[T]:
+        """``read(symbol)`` of each market, a few at a time.  A request about one market does not wait for others."""
+        if len(markets) == 1:
+            return [await read(markets[0].symbol)]
+
+        async def in_turn(market: Market) -> T:
+            async with self._reading:
+                return await read(market.symbol)
+
+        found: list[T] = []
+        for start in range(0, len(markets), _AT_ONCE):
+            found += await asyncio.gather(*map(in_turn, markets[start : start + _AT_ONCE]))
+        return found
+
+
+def _not_listed(symbol: str) -> ApiError:
+    return ApiError(*BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
+
+
+def _find_any_case(markets: Mapping[str, Market], name: str) -> Market | None:
+    # Two symbols may differ in nothing else.
+    return markets.get(name) or next((each for symbol, each in markets.items() if symbol.lower() == name.lower()), None)

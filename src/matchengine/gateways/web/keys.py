@@ -1,0 +1,172 @@
+"""The gateway's keys: a file with an account and a secret for each, and the trader for whom it was made.
+
+The secrets are in it as they are, because a signature cannot be checked without them.  Only the owner may read it.
+The file is a list of records, each with its format version, so older gateways can share it until a key has a trader.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import logging
+import os
+import secrets
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from matchengine.errors import RefusedError
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.util.user_files import decode_text
+
+logger = logging.getLogger(__name__)
+
+#: The newest format version of a record.
+_VERSION: Final = 2
+
+
+class _Head(msgspec.Struct):
+    """What a record of any version has."""
+
+    version: int = 1
+
+
+class _Grant(msgspec.Struct):
+    trader: str
+    account: int
+
+
+class _Record(msgspec.Struct, kw_only=True):
+    """A key in the file: in version 1 with an ``account``, in version 2 with a ``grant``.
+
+    Programs that know no traders thus refuse a key that has one, instead of letting it trade without the grant.
+    """
+
+    version: int = 1
+    key: str
+    secret: str
+    account: int | UnsetType = UNSET
+    grant: _Grant | UnsetType = UNSET
+
+    @staticmethod
+    def of(key: ApiKey) -> _Record:
+        """The record of the oldest version that can hold a key."""
+        if key.trader:
+            return _Record(version=2, key=key.key, secret=key.secret, grant=_Grant(key.trader, key.account))
+        return _Record(key=key.key, secret=key.secret, account=key.account)
+
+    def api_key(self) -> ApiKey:
+        """The key; ValueError if the record has no account."""
+        if self.grant is not UNSET:
+            return ApiKey(self.key, self.secret, self.grant.account, self.grant.trader)
+        if self.account is UNSET:
+            raise ValueError(f"the API key that begins with {self.key[:8]!r} has no account")
+        return ApiKey(self.key, self.secret, self.account)
+
+
+class KeyFile:
+    """The keys in the file at ``path``, which is read again when it has changed.  Without the file, there are none."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._keys: dict[str, ApiKey] = {}
+        self._version: tuple[int, ...] | None = None
+        self._failure = ""
+
+    def find(self, key: str) -> ApiKey | None:
+        """The key with this name; a file that cannot be read leaves the keys as they were."""
+        try:
+            self._read_if_changed()
+        except (OSError, RefusedError) as error:
+            if self._failure != str(error):
+                logger.error("keys are not read again: %(why)s", {"why": error})  # noqa: TRY400 - no traceback
+            self._failure = str(error)
+        else:
+            self._failure = ""
+        return self._keys.get(key)
+
+    def _read_if_changed(self) -> None:
+        try:
+            found = os.stat(self.path)
+        except FileNotFoundError:
+            self._keys, self._version = {}, None
+            return
+        version = (found.st_ctime_ns, found.st_size, found.st_ino, found.st_mode)
+        if version != self._version:
+            self._keys = {each.key: each for each in read_keys(self.path)}
+            # Only now: after a failure that passes, a revoked key would stay valid until the next change.
+            self._version = version
+
+
+def read_keys(path: Path) -> list[ApiKey]:
+    """All keys of a file, which may be missing.  RefusedError if others may read it, or if it has another form."""
+    try:
+        with path.open("rb") as file:
+            if os.fstat(file.fileno()).st_mode & 0o077:
+                raise RefusedError(f"{path}: others may read the secrets; run chmod 600 {path}")
+            text = decode_text(file.read())
+        version = max((each.version for each in msgspec.json.decode(text, type=list[_Head])), default=1)
+        if version > _VERSION:
+            raise RefusedError(
+                f"{path}: format version {version} is newer than {_VERSION}; use the program that wrote it"
+            )
+        return [each.api_key() for each in msgspec.json.decode(text, type=list[_Record])]
+    except FileNotFoundError:
+        return []
+    except (ValueError, msgspec.DecodeError) as error:
+        raise RefusedError(f"{path}: this is not a file of keys: {error}") from None
+
+
+def issue_key(path: Path, account: int, trader: str = "") -> ApiKey:
+    """Add a new key for ``account`` to the file; one for a ``trader`` works while the account is granted to it."""
+    key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account, trader)
+    path = path.resolve()  # not to replace a link
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with _locked(path.parent):
+        _replace(path, [*read_keys(path), key])
+    return key
+
+
+def remove_key(path: Path, name: str) -> ApiKey:
+    """Take a key out of the file, and return it; RefusedError if it is not there."""
+    path = path.resolve()  # not to replace a link
+    with _locked(path.parent):
+        keys = {each.key: each for each in read_keys(path)}
+        if name not in keys:
+            # Not all of it: it may be a secret, given by mistake.
+            raise RefusedError(f"{path}: the API key that begins with {name[:8]!r} is not in this file")
+        removed = keys.pop(name)
+        _replace(path, list(keys.values()))
+    return removed
+
+
+@contextmanager
+def _locked(folder: Path) -> Iterator[None]:
+    """Wait for others that issue keys: each writes all that it has read, and would leave out the other's key."""
+    handle = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(handle)
+
+
+def _replace(path: Path, keys: list[ApiKey]) -> None:
+    """Replace the file at once, so that neither a gateway nor a power failure finds half of it."""
+    handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")  # only its owner may read it
+    try:
+        with os.fdopen(handle, "wb") as file:
+            # A gateway could not read a file of root's, and would keep the old keys.
+            with suppress(FileNotFoundError):
+                os.fchown(handle, path.stat().st_uid, -1)
+            file.write(msgspec.json.format(msgspec.json.encode([_Record.of(key) for key in keys])) + b"\n")
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(name, path)
+    except BaseException:
+        os.unlink(name)  # it has the secrets
+        raise

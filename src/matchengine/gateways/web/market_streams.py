@@ -1,0 +1,144 @@
+"""Connections for market streams: ``/ws/…`` with plain events, ``/stream?streams=…`` with named ones."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from http import HTTPStatus
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from starlette.websockets import WebSocket
+
+from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.connection import WebConnection, parse_request
+from matchengine.gateways.web.frames import StreamEvents
+from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.outcome import api_error_of
+from matchengine.gateways.web.shared_feed import SharedFeed, Subscriber
+from matchengine.gateways.web.stream_names import Source, parse_stream
+
+#: Streams of one connection.
+_MOST_STREAMS: Final = 200
+
+
+class _Subscription(NamedTuple):
+    feed: SharedFeed
+    stream: str
+    subscriber: Subscriber
+
+    def end(self) -> None:
+        self.feed.unsubscribe(self.stream, self.subscriber)
+
+
+class MarketStreams(WebConnection):
+    """A client of market streams; ``names`` are those in its address."""
+
+    def __init__(self, socket: WebSocket, gateway: WebGateway, names: Sequence[str], *, is_combined: bool) -> None:
+        super().__init__(socket, gateway.backlog)
+        self._gateway = gateway
+        # Some clients put a number there, and subscribe later.
+        self._first = [name for name in names if "@" in name]
+        self._is_combined = is_combined
+        self._subscriptions: dict[str, _Subscription] = {}
+
+    async def _receive(self) -> None:
+        try:
+            await self._subscribe_all(self._first)
+        except (ApiError, MatchEngineError) as error:
+            if _may_pass(error):
+                # Clients do not ask again for the streams of an address, but they connect again.
+                self.close(error.text if isinstance(error, ApiError) else "the cluster does not answer")
+                return
+            self._tell_error(error, None)
+        await super()._receive()
+
+    async def received(self, text: str) -> None:
+        """See :class:`WebConnection`."""
+        try:
+            request = parse_request(text)
+        except ApiError as error:
+            self.tell({"error": {"code": 3, "msg": error.text}})
+            return
+        await self._answer(request)
+
+    async def _answer(self, request: dict[str, Any]) -> None:
+        try:
+            result = await self._execute(str(request.get("method")), request.get("params", []))
+        except (ApiError, MatchEngineError) as error:
+            self._tell_error(error, request.get("id"))
+        else:
+            self.tell({"result": result, "id": request.get("id")})
+
+    def _tell_error(self, error: ApiError | MatchEngineError, name: object) -> None:
+        code = error.code if isinstance(error, ApiError) else 1
+        told = ApiError(code, str(error), detail=api_error_of(error).detail)
+        self.tell({"error": told.body(), "id": name})
+
+    async def _execute(self, method: str, names: Any) -> Any:
+        if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+            raise ApiError(2, "Invalid request: params is not a list of streams")
+        match method:
+            case "SUBSCRIBE":
+                await self._subscribe_all(names)
+            case "UNSUBSCRIBE":
+                for name in names:
+                    if name in self._subscriptions:
+                        self._subscriptions.pop(name).end()
+            case "LIST_SUBSCRIPTIONS":
+                return list(self._subscriptions)
+            case _:
+                raise ApiError(2, f"Invalid request: unknown method {method[:40]!r}")
+        return None
+
+    async def _subscribe_all(self, names: Sequence[str]) -> None:
+        """Subscribe to all streams that there are, and raise the error of the first that there is not."""
+        wrong: ApiError | RefusedError | None = None
+        async with self._gateway.limiter.admitted(self._client, len(names)):
+            for name in names:
+                try:
+                    await self._subscribe(name)
+                except (ApiError, RefusedError) as error:
+                    if _may_pass(error):
+                        raise
+                    wrong = wrong or error
+        if wrong is not None:
+            raise wrong
+
+    async def _subscribe(self, name: str) -> None:
+        if name in self._subscriptions:
+            return
+        if len(self._subscriptions) >= _MOST_STREAMS:
+            raise ApiError(2, f"Invalid request: a connection has at most {_MOST_STREAMS} streams")
+        wanted = parse_stream(name)
+        symbol = (await self._gateway.market_of_stream(wanted.symbol)).symbol
+        feed: SharedFeed = (
+            self._gateway.books.get(symbol) if wanted.source is Source.BOOK else self._gateway.trades.get(symbol)
+        )
+        await feed.catch_up()
+        opening = b'{"stream":%b,"data":' % msgspec.json.encode(name) if self._is_combined else b""
+        # Each is an object of its own: acme@depth and acme@depth@100ms are one stream, and may end one by one.
+        subscriber = partial(self._push_events, opening)
+        feed.subscribe(wanted.stream, subscriber)
+        self._subscriptions[name] = _Subscription(feed, wanted.stream, subscriber)
+
+    def _push_events(self, opening: bytes, events: StreamEvents) -> None:
+        if events.gap:
+            # Binance has no event for a gap, but its clients expect one between two connections.
+            self.close(events.gap)
+        else:
+            self.push(events.frames(opening))
+
+    def leave(self) -> None:
+        """See :class:`WebConnection`."""
+        for subscription in self._subscriptions.values():
+            subscription.end()
+        self._subscriptions.clear()
+
+
+def _may_pass(error: ApiError | MatchEngineError) -> bool:
+    """Whether the same request may succeed later."""
+    if isinstance(error, ApiError):
+        return error.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
+    return not isinstance(error, RefusedError)

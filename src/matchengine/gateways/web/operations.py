@@ -1,0 +1,60 @@
+"""The methods of the interface, each for REST and for requests by WebSocket alike."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Any, Final, NamedTuple
+
+from matchengine.gateways.web import market_methods as market
+from matchengine.gateways.web import order_methods as order
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.gateway import WebGateway
+
+#: The weight of a method that answers with up to 1,000 rows.
+_LIST: Final = 5
+
+
+class ApiOperation(NamedTuple):
+    """``path`` is below ``/api/v3/``; ``name`` is that of requests by WebSocket, or empty."""
+
+    method: str
+    path: str
+    name: str
+    handle: Callable[[WebGateway, Call], Awaitable[Any]]
+    is_signed: bool = False
+    weight: int = 1
+
+    async def answer(self, gateway: WebGateway, call: Call) -> Any:
+        """Handle a call, if the limits admit it."""
+        async with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
+            return await self.handle(gateway, call)
+
+
+OPERATIONS: Final = (
+    ApiOperation("GET", "ping", "ping", market.ping),
+    ApiOperation("GET", "time", "time", market.server_time),
+    ApiOperation("GET", "exchangeInfo", "exchangeInfo", market.exchange_info),
+    ApiOperation("GET", "depth", "depth", market.depth, weight=_LIST),
+    ApiOperation("GET", "trades", "trades.recent", market.trades, weight=_LIST),
+    ApiOperation("GET", "historicalTrades", "trades.historical", market.trades, weight=_LIST),
+    ApiOperation("GET", "aggTrades", "trades.aggregate", market.aggregate_trades, weight=_LIST),
+    ApiOperation("GET", "klines", "klines", market.candles, weight=_LIST),
+    ApiOperation("GET", "uiKlines", "uiKlines", market.candles, weight=_LIST),
+    ApiOperation("GET", "avgPrice", "avgPrice", market.average_price),
+    ApiOperation("GET", "ticker/24hr", "ticker.24hr", market.day),
+    ApiOperation("GET", "ticker/price", "ticker.price", market.last_price),
+    ApiOperation("GET", "ticker/bookTicker", "ticker.book", market.best_prices),
+    ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
+    ApiOperation("POST", "orderList/oco", "orderList.place.oco", order.place_pair, is_signed=True),
+    ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
+    ApiOperation("GET", "order", "order.status", order.status, is_signed=True),
+    ApiOperation("DELETE", "order", "order.cancel", order.cancel, is_signed=True),
+    ApiOperation("POST", "order/cancelReplace", "order.cancelReplace", order.cancel_and_place, is_signed=True),
+    ApiOperation("PUT", "order/amend/keepPriority", "order.amend.keepPriority", order.amend, is_signed=True),
+    ApiOperation("GET", "openOrders", "openOrders.status", order.open_orders, is_signed=True, weight=_LIST),
+    ApiOperation("DELETE", "openOrders", "openOrders.cancelAll", order.cancel_all, is_signed=True),
+    ApiOperation("POST", "countdownCancelAll", "countdownCancelAll", order.cancel_all_later, is_signed=True),
+    ApiOperation("GET", "allOrders", "allOrders", order.all_orders, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "account", "account.status", order.account, is_signed=True),
+)

@@ -1,0 +1,109 @@
+"""The gateway's session with the exchange, through which the orders of all accounts go."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from typing import Final
+
+from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
+from matchengine.venue.client.exchange import ExchangeClient, KeyedBatch
+
+logger = logging.getLogger(__name__)
+
+#: Less than the time for which clients of Binance wait.
+TIMEOUT_S: Final = 8.0
+
+
+def has_keys(cluster: ClusterIdentity) -> bool:
+    """Whether the cluster is known to honour idempotency keys: they come with the same level as its identity."""
+    return bool(cluster.id)
+
+
+def _not_sent() -> ApiError:
+    return ApiError(-1001, "Internal error; unable to process your request.", 503, detail="the cluster does not answer")
+
+
+def _unknown(detail: str) -> ApiError:
+    text = "Timeout waiting for response from backend server. Send status unknown; execution status unknown."
+    return ApiError(-1007, text, 503, detail=detail)
+
+
+class OrderSession:
+    """Sends commands, each of which takes effect once, whatever happens to the cluster meanwhile.
+
+    The session is opened for the first command, and again when the cluster has closed it.
+    """
+
+    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
+        self._addresses = addresses
+        self._tls = tls
+        self._cluster = cluster
+        self._client: ExchangeClient | None = None
+        self._opening = asyncio.Lock()
+
+    async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
+        """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
+
+        ApiError -1007 if it does not come: the commands may still take effect, once.  ApiError -1001 if there is no
+        session in time: nothing was sent.
+        """
+        # One limit for everything: a command must not be sent after its caller has given up.
+        now_s = asyncio.get_running_loop().time()
+        if now_s > deadline_s:
+            raise _not_sent()
+        deadline_s = min(deadline_s, now_s + TIMEOUT_S)
+        try:
+            async with asyncio.timeout_at(deadline_s):
+                client = await self._open()
+        except (TimeoutError, NoLeaderError) as error:
+            raise _not_sent() from error
+        if not (batch.commands or has_keys(self._cluster)):
+            return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
+        try:
+            async with asyncio.timeout_at(deadline_s):
+                answer = await self._apply(client, batch)
+        except (TimeoutError, UnknownOutcomeError) as error:
+            raise _unknown("the cluster has not answered in time") from error
+        if answer.status == SESSION_STATUS_FORGOTTEN:
+            raise _unknown("the request is not executed now, and the cluster does not have an earlier answer any more")
+        return answer
+
+    async def _apply(self, client: ExchangeClient, batch: KeyedBatch) -> pb.SubmitResponse:
+        may_repeat = has_keys(self._cluster)
+        try:
+            return await client.apply(batch)
+        except (RefusedError, UnknownOutcomeError):
+            raise
+        except MatchEngineError as error:
+            ended = error
+        if may_repeat:
+            # The commands may have been executed before the session ended.  Then the key has their answer.
+            try:
+                return await (await self._open()).apply(batch)
+            except MatchEngineError as error:
+                ended = error
+        raise _unknown(str(ended)) from ended
+
+    async def _open(self) -> ExchangeClient:
+        async with self._opening:
+            if self._client is not None and self._client.session.driver.is_over:
+                logger.warning("the session for orders has ended, and another one is opened")
+                await self.close()
+            if self._client is None:
+                client = ExchangeClient(
+                    self._addresses, tls=self._tls, name="web", timeout_s=TIMEOUT_S, cluster=self._cluster
+                )
+                self._client = await client.__aenter__()
+            return self._client
+
+    async def close(self) -> None:
+        """End the session."""
+        client, self._client = self._client, None
+        if client is not None:
+            await client.close()

@@ -1,0 +1,300 @@
+"""Feeds of the exchange that the gateway follows once for all its clients."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable
+from contextlib import asynccontextmanager
+from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
+
+from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.frames import StreamEvents
+
+logger = logging.getLogger(__name__)
+
+#: How long a caller waits until a feed is where the exchange was when it asked.
+_PATIENCE_S: Final = 10.0
+#: A feed that is known to be behind, and does not advance for this time, goes on at another node.
+_STALLED_S: Final = 1.0
+#: Between two attempts to follow a cluster that does not answer.
+_PAUSE_S: Final = 1.0
+#: A feed that was not used for this time is given up if its room is needed.
+_IDLE_S: Final = 60.0
+#: The same for a feed that is not kept, in any case.  Clients that come and go have it begun at most so often.
+_LINGER_S: Final = 2.0
+#: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
+_LINGER_FACTOR: Final = 100
+
+#: Takes events at once; it must not block.
+Subscriber: TypeAlias = Callable[[StreamEvents], None]
+
+P = ParamSpec("P")
+K = TypeVar("K", bound=Hashable)
+F = TypeVar("F", bound="SharedFeed")
+
+
+class SharedFeed(ABC):
+    """Follows something of the exchange from :meth:`start` to :meth:`stop`, and tells its subscribers.
+
+    ``sequence`` is how far it has come.
+    """
+
+    def __init__(self) -> None:
+        self.sequence = 0
+        self.used_s = 0.0
+        #: The longest time for which a caller has waited until it had caught up.
+        self.waited_s = 0.0
+        self._subscribers: defaultdict[str, set[Subscriber]] = defaultdict(set)
+        self._advanced = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+        #: Ends the present attempt to follow when it expires.
+        self._attempt: asyncio.Timeout | None = None
+        self._stalled_s = _STALLED_S
+        #: Callers of :meth:`catch_up` that wait.
+        self._callers = 0
+        #: The reads for them, and the one among these that has not begun.
+        self._reads: set[asyncio.Task[int]] = set()
+        self._next_read: asyncio.Task[int] | None = None
+
+    def start(self) -> None:
+        """Begin to follow."""
+        self._tasks = [asyncio.create_task(self._keep_up(job)) for job in (self._follow_any_node, *self.jobs())]
+
+    def jobs(self) -> list[Callable[[], Awaitable[None]]]:
+        """The coroutines that run beside :meth:`follow`; one that fails is started again."""
+        return []
+
+    async def stop(self) -> None:
+        """Follow no longer."""
+        tasks = [*self._tasks, *self._reads]
+        for task in tasks:
+            task.cancel()
+        self._next_read = None
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _keep_up(self, job: Callable[[], Awaitable[None]]) -> None:
+        told: tuple[str, int] | None = None
+        while True:
+            try:
+                await job()
+            except (MatchEngineError, ApiError) as error:
+                # A market that was delisted fails every second from now on.
+                if told != (told := (str(error), self.sequence)):
+                    logger.warning("%(feed)s is interrupted: %(why)s", {"feed": self, "why": error})
+            except Exception:
+                logger.exception("%(feed)s has failed, and begins again", {"feed": self})
+            await asyncio.sleep(_PAUSE_S)
+
+    async def _follow_any_node(self) -> None:
+        """Follow again whenever an attempt is given up; each new stream of a reader begins at the next node."""
+        while True:
+            try:
+                async with asyncio.timeout(None) as self._attempt:
+                    return await self.follow()
+            except TimeoutError:
+                logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
+            except ForbiddenError:
+                self._interrupt(f"{self} is not granted")
+                raise
+            except WrongClusterError:
+                self._interrupt("the nodes answer for another cluster")
+                raise
+            finally:
+                self._attempt = None
+
+    @abstractmethod
+    async def follow(self) -> None:
+        """Follow behind ``sequence`` until the cluster fails."""
+
+    # --- how far it is ---------------------------------------------------------------------
+
+    @abstractmethod
+    async def newest(self) -> int:
+        """The sequence that the exchange has now."""
+
+    def advance(self, sequence: int) -> None:
+        """Note the sequence that the feed has reached, and wake the callers that wait for it."""
+        if sequence > self.sequence:
+            self._stalled_s = _STALLED_S
+        self.sequence = sequence
+        self._advanced.set()
+        self._advanced = asyncio.Event()
+
+    async def catch_up(self) -> None:
+        """Wait until the feed has everything that the exchange has done before this call."""
+        self._callers += 1
+        try:
+            await self.reach(await asyncio.shield(self._shared_read()))
+        finally:
+            self._callers -= 1
+
+    def _shared_read(self) -> asyncio.Task[int]:
+        """A read of :meth:`newest` that has not begun.  Hundreds of clients may subscribe at the same time."""
+        if self._next_read is None:
+            self._next_read = asyncio.create_task(self._read())
+            self._next_read.add_done_callback(self._forget_read)
+            self._reads.add(self._next_read)
+        return self._next_read
+
+    async def _read(self) -> int:
+        self._next_read = None
+        return await self.newest()
+
+    def _forget_read(self, read: asyncio.Task[int]) -> None:
+        self._reads.remove(read)
+        if not read.cancelled():
+            read.exception()  # it would be logged if all its callers have given up
+
+    async def reach(self, newest: int) -> None:
+        """Wait until the feed has come to a sequence that the exchange has had; ApiError if that takes too long."""
+        now_s = asyncio.get_running_loop().time
+        began_s = now_s()
+        try:
+            async with asyncio.timeout(_PATIENCE_S):
+                while self.sequence < newest:
+                    await self._advance_or_move()
+        except TimeoutError:
+            raise ApiError(*TIMEOUT) from None
+        finally:
+            self.waited_s = max(self.waited_s, now_s() - began_s)
+
+    async def _advance_or_move(self) -> None:
+        """Wait for news that are known to exist.  The stream cannot tell so soon whether its node hangs or is quiet."""
+        attempt = self._attempt
+        try:
+            async with asyncio.timeout(self._stalled_s):
+                await self._advanced.wait()
+        except TimeoutError:
+            if attempt is not None and attempt is self._attempt:
+                self._attempt = None
+                attempt.reschedule(0)
+                # Nodes that are only slow have to get enough time in the end.
+                self._stalled_s *= 2
+
+    # --- subscribers -----------------------------------------------------------------------
+
+    def subscribe(self, stream: str, subscriber: Subscriber) -> None:
+        """Tell ``subscriber`` all events of a stream from now on."""
+        self._subscribers[stream].add(subscriber)
+
+    def unsubscribe(self, stream: str, subscriber: Subscriber) -> None:
+        """Tell it no more."""
+        self._subscribers[stream].discard(subscriber)
+        if not self._subscribers[stream]:
+            del self._subscribers[stream]
+
+    @property
+    def streams(self) -> list[str]:
+        """Those that have subscribers."""
+        return list(self._subscribers)
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether it has subscribers, or a caller waits for it."""
+        return bool(self._subscribers or self._callers)
+
+    def publish(self, stream: str, event: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
+        """Tell all subscribers of a stream ``event(...)``, which is made and encoded once, or not at all."""
+        if stream in self._subscribers:
+            self.publish_all(stream, [event(*args, **kwargs)])
+
+    def publish_all(self, stream: str, events: Iterable[object]) -> None:
+        """Tell several events with one call of each subscriber; without subscribers, ``events`` is not read."""
+        subscribers = self._subscribers.get(stream)
+        if subscribers and (encoded := StreamEvents(events)).texts:
+            for subscriber in tuple(subscribers):
+                subscriber(encoded)
+
+    def tell_gap(self, sequence: int) -> None:
+        """Log that the events up to ``sequence`` are lost, and tell all subscribers."""
+        # A new feed has lost nothing: it begins where the nodes remember.
+        if self.sequence or self._subscribers:
+            logger.warning(
+                "%(feed)s has a gap: the nodes have forgotten sequences %(first)s to %(last)s",
+                {"feed": self, "first": self.sequence + 1, "last": sequence},
+            )
+        self._interrupt(f"{self} has a gap")
+
+    def _interrupt(self, reason: str) -> None:
+        """Tell all subscribers that they miss events from here on."""
+        gap = StreamEvents([], reason)
+        for subscriber in [each for subscribers in self._subscribers.values() for each in subscribers]:
+            subscriber(gap)
+
+
+class SharedFeeds(Generic[K, F]):
+    """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted.
+
+    Feeds that collect a past (``are_kept``) go on without use until their room is needed.  Others end then.
+    """
+
+    def __init__(self, make: Callable[[K], F], most: int, *, are_kept: bool = True) -> None:
+        self._are_kept = are_kept
+        self._make = make
+        self._most = most
+        self._feeds: dict[K, F] = {}
+        self._lent: list[K] = []
+        self._stopping: set[asyncio.Task[None]] = set()
+
+    def get(self, key: K) -> F:
+        """The running feed for ``key``; ApiError if there is no room for it."""
+        now_s = asyncio.get_running_loop().time()
+        feed = self._feeds.get(key)
+        if feed is None:
+            if len(self._feeds) >= self._most:
+                self._make_room(now_s)
+            feed = self._feeds[key] = self._make(key)
+            feed.start()
+            if not self._are_kept:
+                asyncio.get_running_loop().call_later(_LINGER_S, self._end_if_unused, key, feed)
+        feed.used_s = now_s
+        return feed
+
+    def _end_if_unused(self, key: K, feed: F) -> None:
+        if self._feeds.get(key) is not feed:
+            return
+        loop = asyncio.get_running_loop()
+        linger_s = min(max(_LINGER_S, _LINGER_FACTOR * feed.waited_s), _IDLE_S)
+        if feed.is_in_use or key in self._lent or loop.time() - feed.used_s < linger_s:
+            loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
+        else:
+            self._end(key)
+
+    @asynccontextmanager
+    async def borrowed(self, key: K) -> AsyncIterator[F]:
+        """A running feed that displaces no other.  A new one stays after the block only while half the room is free."""
+        if key in self._feeds:
+            self._lent.append(key)
+            try:
+                yield self._feeds[key]
+            finally:
+                self._lent.remove(key)
+        elif len(self._feeds) < self._most // 2:
+            yield self.get(key)
+        else:
+            feed = self._make(key)
+            feed.start()
+            try:
+                yield feed
+            finally:
+                await feed.stop()
+
+    def _make_room(self, now_s: float) -> None:
+        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not (feed.is_in_use or key in self._lent)]
+        used_s, key = min(idle, default=(now_s, None), key=lambda found: found[0])
+        if key is None or now_s - used_s < _IDLE_S:
+            raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
+        self._end(key)
+
+    def _end(self, key: K) -> None:
+        stopping = asyncio.create_task(self._feeds.pop(key).stop())
+        self._stopping.add(stopping)
+        stopping.add_done_callback(self._stopping.discard)
+
+    async def close(self) -> None:
+        """Stop all of them."""
+        await asyncio.gather(*(feed.stop() for feed in self._feeds.values()), *self._stopping)

@@ -1,0 +1,68 @@
+"""Ends gRPC calls when the caller's certificate or the node's has expired.
+
+gRPC lets a server end calls, but no connection.  So the connection stays, and every call on it is refused.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any, Final, TypeAlias
+
+import grpc
+
+from matchengine.replication.auth.expiry import CertificateExpiry, end_in_pem
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.identity import Identity
+from matchengine.replication.contracts.failures import FailureReason, failure_metadata
+
+_Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+
+#: The metadata in which HashiCorp Raft's process passes the end of the caller's certificate; see ``access.go``.
+_END_KEY: Final = "matchengine-caller-ends-at"
+_LOOK_S: Final = 0.5
+
+
+class ExpiringCalls:
+    """The calls to a node with the certificate in ``tls``; ``is_forwarded`` if another process ends TLS for it."""
+
+    def __init__(self, tls: TlsFolder, *, is_forwarded: bool) -> None:
+        self._tls = tls
+        self._is_forwarded = is_forwarded
+        self._open: dict[asyncio.Timeout, CertificateExpiry] = {}
+
+    async def serve(self, caller: Identity, context: _Context, work: Callable[[], Awaitable[Any]]) -> Any:
+        """The result of ``work()``, unless a certificate expires first."""
+        expiry = CertificateExpiry(caller, self._end_of(context))
+        if expiry.has_passed:
+            await context.abort(grpc.StatusCode.UNAUTHENTICATED, str(expiry), failure_metadata(FailureReason.REFUSED))
+        if own := self._tls.expired():
+            await context.abort(grpc.StatusCode.UNAVAILABLE, str(own), failure_metadata(FailureReason.STOPPED))
+        limit = asyncio.timeout(None)
+        try:
+            async with limit:
+                self._open[limit] = expiry
+                return await work()
+        except TimeoutError:
+            if limit.expired():
+                # With this code, a client that has a new certificate by now tries again.
+                text, metadata = str(self._tls.expired() or expiry), failure_metadata(FailureReason.UNKNOWN_OUTCOME)
+                await context.abort(grpc.StatusCode.UNAVAILABLE, text, metadata)
+            raise
+        finally:
+            self._open.pop(limit, None)
+
+    def _end_of(self, context: _Context) -> float:
+        if self._is_forwarded:
+            return next(float(value) for key, value in context.invocation_metadata() or () if key == _END_KEY)
+        (certificate,) = context.auth_context()["x509_pem_cert"]
+        return end_in_pem(certificate)
+
+    async def watch(self) -> None:
+        """Runs beside the node, until cancelled.  It also has the folder look at its files while no call comes."""
+        while True:
+            await asyncio.sleep(_LOOK_S)
+            own = self._tls.expired()
+            for limit in [limit for limit, expiry in self._open.items() if own or expiry.has_passed]:
+                del self._open[limit]
+                limit.reschedule(0)

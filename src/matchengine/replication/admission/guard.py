@@ -1,0 +1,264 @@
+"""Checks the role and the limits of every caller, before the method of a service begins.
+
+The check wraps the services as they are added to the server, so that none can be served without it.  An interceptor
+would not do: gRPC does not show it the certificate.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
+from functools import lru_cache
+from typing import Any, Final, TypeAlias, cast
+
+import grpc
+from google.protobuf.message import Message
+
+from matchengine.errors import BusyError
+from matchengine.replication.admission.background_calls import is_in_background
+from matchengine.replication.admission.call_limits import CallLimits
+from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEMORY
+from matchengine.replication.admission.expiring_calls import ExpiringCalls
+from matchengine.replication.admission.fair_turns import TURNS, FairTurns
+from matchengine.replication.admission.open_calls import OpenCalls, counting
+from matchengine.replication.admission.young_garbage import YoungGarbage
+from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
+from matchengine.replication.auth.method_roles import LeastRole, least_role
+from matchengine.replication.contracts.failures import FailureReason, failure_metadata
+
+CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
+#: Serves a call, with its stream of requests and its context.
+Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
+
+#: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
+_CALLER_KEY: Final = "matchengine-caller"
+
+#: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
+_REQUEST_S: Final = 10.0
+
+#: Where a handler has its method, by whether requests and responses are streams.
+_KINDS: Final = {
+    (False, False): "unary_unary",
+    (False, True): "unary_stream",
+    (True, False): "stream_unary",
+    (True, True): "stream_stream",
+}
+
+
+def caller(context: CallContext) -> Identity | None:
+    """Whom the certificate at the other end of a call names; None without one of ours."""
+    uris = tuple(context.auth_context().get("peer_spiffe_id") or ())
+    return _known(uris[0]) if len(uris) == 1 else None
+
+
+def calling_node(context: CallContext) -> str:
+    """The id of the node that calls; ``""`` if the caller is not one."""
+    found = caller(context)
+    return found.name if found is not None and found.role is AccessRole.NODE else ""
+
+
+@lru_cache(maxsize=1024)
+def _known(uri: bytes) -> Identity | None:
+    try:
+        return parse_identity(uri.decode("ascii"))
+    except ValueError:
+        return None
+
+
+def forwarded_caller(context: CallContext) -> Identity | None:
+    """The same behind a process that ends TLS and forwards calls; nothing else may be able to reach the server."""
+    uris = [value for key, value in context.invocation_metadata() or () if key == _CALLER_KEY]
+    return _known(uris[0].encode()) if len(uris) == 1 and isinstance(uris[0], str) else None
+
+
+class Guard:
+    """Admits calls to the services of one server: of those whose role suffices, and who keep to the ``limits``.
+
+    ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
+    in ``calls``, and wait for their ``turns``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
+    methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
+    certificates.
+    """
+
+    def __init__(
+        self,
+        identify: FindIdentity | None,
+        limits: CallLimits,
+        calls: OpenCalls,
+        turns: FairTurns,
+        observe: Callable[[Serve, str, bool], Serve] | None = None,
+        expiring: ExpiringCalls | None = None,
+    ) -> None:
+        self._expiring = expiring
+        self._observe = observe
+        self._identify = identify
+        self._limits = limits
+        self._calls = calls
+        self._turns = turns
+        self._garbage = YoungGarbage()
+        self._services: set[str] = set()
+
+    def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
+        """The same service, with the check before each of its methods."""
+        self._services.add(service.service_name())
+        return _GuardedService(service, self._guarded)
+
+    def _guarded(self, handler: Any, method: str) -> Any:
+        least = least_role(method, self._services)
+        if self._identify is None and least is AccessRole.NODE:
+            return handler
+        behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
+
+        async def serve(requests: Any, context: CallContext) -> Any:
+            self._garbage.count_call()
+            found = None if self._identify is None else self._identify(context)
+            call = _Call(context, found, requests if handler.request_streaming else None)
+            if call.connection:
+                self._calls.begin(call.connection, "" if found is None else call.client)
+            elif call.is_node:
+                self._calls.note_node(context.peer())
+            try:
+                await self._admit(call, method, least)
+                if self._expiring is None or found is None:
+                    return await behaviour(call.request, context)
+                return await self._expiring.serve(found, context, lambda: behaviour(call.request, context))
+            except grpc.aio.AbortError as error:
+                # The call refers to its error, and the error's frames to the call.  With many refused calls, collecting
+                # such cycles would stop the node for 10 ms, twice a second.
+                error.__traceback__ = error.__context__ = None
+                raise
+            finally:
+                if call.counted_bytes is not None:
+                    self._limits.end(call.client, call.counted_bytes)
+                    self._turns.answer(call.client)
+
+        is_single = not (handler.request_streaming or handler.response_streaming)
+        served = serve if self._observe is None or least is AccessRole.NODE else self._observe(serve, method, is_single)
+        # To gRPC every method has a stream of requests.  Otherwise it would hide calls that end before their request.
+        make: Any = grpc.stream_stream_rpc_method_handler
+        if not handler.response_streaming:
+            make = grpc.stream_unary_rpc_method_handler
+        return make(served, counting(handler.request_deserializer), handler.response_serializer)
+
+    async def _admit(self, call: _Call, method: str, least: LeastRole) -> None:
+        """Return when the call may be served; ends it otherwise."""
+        try:
+            await self._read_request(call)
+            await self._authorize(call, method, least)
+            await self._count(call)
+        except asyncio.CancelledError:
+            self._count_given_up(call)
+            raise
+        finally:
+            if call.client:
+                self._turns.count(call.client)  # also a call that is not served takes time
+
+    async def _read_request(self, call: _Call) -> None:
+        """Read the request of a method that has one; ends the call if it does not come."""
+        if call.request is not None:
+            return
+        code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
+        try:
+            async with asyncio.timeout(_REQUEST_S):
+                call.request = await call.context.read()
+        except TimeoutError:
+            code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
+        if call.request is None or call.request is grpc.aio.EOF:
+            self._count_given_up(call)
+            await call.context.abort(code, text)
+
+    def _count_given_up(self, call: _Call) -> None:
+        if call.connection and not call.is_given_up:
+            call.is_given_up = True
+            self._calls.given_up.count(call.connection)
+
+    async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
+        """End the call if the role of its caller does not suffice."""
+        if self._identify is None:
+            return
+        needed, found = least if isinstance(least, int) else least(call.request), call.identity
+        if found is None or found.role < needed:
+            who = "the certificate has no role of this cluster" if found is None else f"this is {found}"
+            text = f"{method.removeprefix('/')} needs the role {needed.name.lower()}; {who}"
+            await call.context.abort(grpc.StatusCode.PERMISSION_DENIED, text, failure_metadata(FailureReason.REFUSED))
+        # Each call is served by a task of its own, so this holds for that call, and for the tasks that it starts.
+        CALLER.set(str(found))
+
+    async def _count(self, call: _Call) -> None:
+        """Count the call against the limits of its client, and wait for its turn; ends it if a limit is reached."""
+        client = call.client
+        if not client:
+            return
+        # Neither a stream of requests, nor bytes that cannot be parsed.
+        size = call.request.ByteSize() if isinstance(call.request, Message) else 0
+        try:
+            wait_s = self._limits.begin(client, size)
+        except BusyError as error:
+            metadata = failure_metadata(FailureReason.BUSY)
+            await call.context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, str(error), metadata)
+        call.counted_bytes = size
+        CLIENT.set(client)
+        REQUEST_MEMORY.set(self._limits.memory_of(client))
+        TURNS.set(self._turns)
+        if wait_s:
+            await asyncio.sleep(wait_s)
+        # Reading the metadata takes time, and without a busy client no call goes first.
+        if self._turns.has_busy_client and is_in_background(call.context):
+            await self._turns.go_on(client)
+        elif not self._turns.ask(client):
+            await self._turns.wait_in_line(client)
+
+
+class _Call:
+    """A call of ``identity``; ``request`` is its stream of requests, or None until its only one is read."""
+
+    def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
+        self.context = context
+        self.identity = identity
+        self.request = request
+        self.is_node = identity is not None and identity.role is AccessRole.NODE
+        #: Both are ``""`` if there are no limits for them.
+        self.connection = "" if self.is_node else _connection(context)
+        self.client = self.connection if identity is None or self.is_node else str(identity)
+        #: The size of the request, once the call counts against the limits of its client.
+        self.counted_bytes: int | None = None
+        self.is_given_up = False
+
+
+def _as_coroutine(behaviour: Any) -> Serve:
+    """A method that writes its responses, for one that may yield them."""
+
+    async def write_all(request: Any, context: CallContext) -> None:
+        async for response in behaviour(request, context):
+            await context.write(response)
+
+    return write_all if inspect.isasyncgenfunction(behaviour) else cast("Serve", behaviour)
+
+
+def _connection(context: CallContext) -> str:
+    """The other end of a connection; ``""`` for a socket that other programs forward to."""
+    peer = context.peer()
+    return "" if peer.startswith("unix") else peer
+
+
+class _GuardedService(grpc.ServiceRpcHandler):
+    def __init__(self, service: grpc.ServiceRpcHandler, guard: Callable[[Any, str], Any]) -> None:
+        self._service = service
+        self._guard = guard
+        self._guarded: dict[str, Any] = {}
+
+    def service_name(self) -> str:
+        """The name of the service."""
+        return str(self._service.service_name())
+
+    def service(self, details: grpc.HandlerCallDetails) -> Any:
+        """What serves a call; None if the service has no such method."""
+        method = details.method
+        if method not in self._guarded:
+            handler = self._service.service(details)
+            if handler is None:
+                return None
+            self._guarded[method] = self._guard(handler, method)
+        return self._guarded[method]

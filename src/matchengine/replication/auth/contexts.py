@@ -1,0 +1,37 @@
+"""TLS for connections that do not use gRPC: the same folders, the same certificates."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from matchengine.replication.auth.expiry import CertificateExpiry, end_in
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.identity import Identity, parse_identity
+
+
+def server_contexts(tls: TlsFolder) -> Callable[[], ssl.SSLContext]:
+    """Returns the context for the next connection to a port at which clients have to show a certificate."""
+    return lambda: tls.current.server_context
+
+
+def client_context(tls: TlsFolder) -> ssl.SSLContext:
+    """For one connection to a node, whose name there is :data:`matchengine.replication.auth.identity.ANY_NODE`."""
+    return tls.current.client_context
+
+
+def expiry_in(certificate: Mapping[str, Any] | None) -> CertificateExpiry | None:
+    """The end of such a certificate as :func:`identity_in` takes; None without one of ours."""
+    identity = identity_in(certificate)
+    return CertificateExpiry(identity, end_in(certificate)) if certificate and identity else None
+
+
+def identity_in(certificate: Mapping[str, Any] | None) -> Identity | None:
+    """Whom a verified certificate names, in the form of :meth:`ssl.SSLObject.getpeercert`; None without one of ours."""
+    names = (certificate or {}).get("subjectAltName", ())
+    try:
+        (uri,) = (value for kind, value in names if kind == "URI")
+        return parse_identity(uri)
+    except ValueError:
+        return None

@@ -1,0 +1,72 @@
+"""Which role may call which method: one table for every service of a node.
+
+Rules of this file. A method that is not in the table needs an administrator, so one that was forgotten is closed to
+most, not open to all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any, Final, TypeAlias
+
+from matchengine.replication.auth.identity import AccessRole
+
+#: The least role for a method, or a function that finds it for a single request.
+LeastRole: TypeAlias = AccessRole | Callable[[Any], AccessRole]
+
+_VIEWER, _TRADER, _ADMIN, _NODE = AccessRole
+
+
+def _to_close(request: Any) -> AccessRole:
+    """Clients close their own session, whose id only they know; operators close others by number or by name."""
+    return _TRADER if getattr(request, "session_id", 0) else _ADMIN
+
+
+_SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
+    "matchengine.v1.MarketData": {
+        _VIEWER: "Depth Quote Instruments InstrumentStatus Totals",
+        _TRADER: "Order OpenOrders Account",
+        _ADMIN: "Grants GatewaySessions",
+    },
+    "matchengine.v1.Feeds": {
+        _VIEWER: "Book BookByOrder Trades InstrumentStatus",
+        _TRADER: "Reports ManyReports Executions",
+        _ADMIN: "Parties",
+    },
+    "matchengine.v1.OrderEntry": {
+        _TRADER: "Submit Stream",
+        _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetGrants ChangeGatewaySessions",
+    },
+    "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
+    "matchengine.v1.Sessions": {_TRADER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
+    "matchengine.v1.Cluster": {_VIEWER: "Status", _ADMIN: "Upgrade Backup Trace"},
+    "matchengine.v1.Peer": {_NODE: "ReadIndex ReadClock"},
+    "matchengine.v1.Quiescence": {_NODE: "Hold"},
+    "RaftTransport": {
+        _NODE: "AppendEntriesPipeline AppendEntries RequestVote TimeoutNow InstallSnapshot RequestPreVote"
+    },
+    "RaftAdmin": {
+        _VIEWER: "AppliedIndex GetConfiguration LastContact LastIndex Leader State Stats",
+        _ADMIN: "AddNonvoter AddVoter ApplyLog Barrier DemoteVoter LeadershipTransfer LeadershipTransferToServer "
+        "RemoveServer Shutdown Snapshot VerifyLeader Await Forget",
+    },
+    "grpc.health.v1.Health": {_VIEWER: "Check List Watch"},
+    "grpc.reflection.v1.ServerReflection": {_VIEWER: "ServerReflectionInfo"},
+    "grpc.reflection.v1alpha.ServerReflection": {_VIEWER: "ServerReflectionInfo"},
+}
+_METHODS: Final[dict[str, LeastRole]] = {
+    f"/{service}/{method}": least
+    for service, methods in _SERVICES.items()
+    for least, names in methods.items()
+    for method in names.split()
+}
+
+#: The way around OrderEntry: the exchange also takes bytes that create and rule instruments.
+_RAW: Final = frozenset({"/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"})
+
+
+def least_role(method: str, services: Collection[str]) -> LeastRole:
+    """Who may call ``method``, written as ``/SERVICE/METHOD``, on a node with these ``services``."""
+    if method in _RAW and "matchengine.v1.OrderEntry" in services:
+        return _ADMIN
+    return _METHODS.get(method, _ADMIN)

@@ -1,0 +1,34 @@
+"""Creates the engine of a node, and reserves the ports that the node needs with it."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from pathlib import Path
+
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.backends.hashicorp.hashicorp_engine import HashicorpEngine
+from matchengine.replication.backends.native.native_engine import NativeEngine
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import Engine, EngineName, Listener
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.storage.data_dir import is_used
+from matchengine.util.bind_errors import reserve
+
+
+def make_engine(config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsFolder | None = None) -> Engine:
+    """The engine named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
+    if config.engine == EngineName.HASHICORP:
+        return HashicorpEngine(config, machine, listener)
+    return NativeEngine(config, machine, listener, tls)
+
+
+def reserve_ports(config: NodeConfig) -> ExitStack:
+    """Keep the node's ports from others until the result is closed; blocks, and raises OSError if one is taken."""
+    grpc_port = {"listen" if config.listen else "address": config.listen_address}
+    others = {field: address for field in ("order_entry", "metrics") if (address := getattr(config, field))}
+    if config.engine != EngineName.HASHICORP:
+        return reserve(grpc_port | others)
+    # The Raft process binds this port itself, before it writes.  That of a killed node may have it a moment longer.
+    if not is_used(Path(config.data_dir)):
+        reserve(grpc_port).close()
+    return reserve(others)

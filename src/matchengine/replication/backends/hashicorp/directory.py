@@ -1,0 +1,70 @@
+"""The data directory of a node on this engine."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import Final
+
+from matchengine.errors import CorruptionError, DataDirInUseError, RecoveryError, StorageError
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.storage.data_dir import DataDir
+
+_ORPHAN_S: Final = 5.0
+_PAUSE_S: Final = 0.05
+#: Contains the term, the vote and the list of log segments.  Without it HashiCorp Raft starts as a new server.
+_META: Final = Path("wal", "wal-meta.db")
+
+
+def open_directory(config: NodeConfig) -> DataDir:
+    """Lock the directory, waiting up to five seconds: the Raft process may run a little longer than a killed node."""
+    deadline = time.monotonic() + _ORPHAN_S
+    while True:
+        try:
+            return _checked(DataDir.open(Path(config.data_dir), config.id, engine=EngineName.HASHICORP))
+        except DataDirInUseError:
+            if time.monotonic() >= deadline:
+                raise
+        time.sleep(_PAUSE_S)
+
+
+def raft_path(data_dir: DataDir) -> Path:
+    """Where HashiCorp Raft keeps its files."""
+    return data_dir.path / "raft"
+
+
+def complete(data_dir: DataDir) -> None:
+    """Record that HashiCorp Raft has created its files: they must exist from now on.  Raises StorageError."""
+    if data_dir.is_complete:
+        return
+    try:
+        data_dir.complete()
+    except OSError as error:
+        raise StorageError(f"completing {data_dir.path}: {error}; check the disk, then restart the node") from error
+
+
+def _checked(data_dir: DataDir) -> DataDir:
+    try:
+        _refuse_forced_members(data_dir)
+        _refuse_lost_files(data_dir)
+    except BaseException:
+        data_dir.close()
+        raise
+    return data_dir
+
+
+def _refuse_lost_files(data_dir: DataDir) -> None:
+    file = raft_path(data_dir) / _META
+    if data_dir.is_complete and not file.is_file():
+        raise CorruptionError(f"{file}: the file is gone; without it the node could vote twice: {REJOIN}")
+
+
+def _refuse_forced_members(data_dir: DataDir) -> None:
+    """Refuse to start with a peers.json, because this engine would ignore it."""
+    if data_dir.peers_path.exists():
+        raise RecoveryError(
+            f"{data_dir.peers_path}: a node on engine 'hashicorp' takes no members by force; nothing was changed: "
+            "remove the file, and see docs/operations.md"
+        )

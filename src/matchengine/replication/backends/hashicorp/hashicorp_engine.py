@@ -1,0 +1,578 @@
+"""HashiCorp Raft as the engine of a node: Raft runs in a separate process, the state machine and the services here.
+
+Rules of this file: committed entries arrive once each and without gaps; otherwise the node stops.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import socket
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from itertools import count
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import grpc
+import msgspec
+
+from matchengine.errors import (
+    BusyError,
+    EngineError,
+    MatchEngineError,
+    NothingNewError,
+    RefusedError,
+    StoppedError,
+    StorageError,
+    UnknownOutcomeError,
+)
+from matchengine.replication.backends.hashicorp import bridge_frames as frames
+from matchengine.replication.backends.hashicorp.bridge_control import Control, SocketFolder, greet
+from matchengine.replication.backends.hashicorp.bridge_frames import (
+    BridgeOperation,
+    BridgeRequest,
+    Code,
+    FrameKind,
+    Purpose,
+    ServerStanding,
+    StatusReport,
+)
+from matchengine.replication.backends.hashicorp.bridge_snapshots import (
+    BridgeSnapshots,
+    BrokenOffError,
+    SnapshotConnection,
+)
+from matchengine.replication.backends.hashicorp.directory import complete, open_directory, raft_path
+from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
+from matchengine.replication.backends.hashicorp.pulse import PATIENCE, ROUND_S, Pulse
+from matchengine.replication.backends.hashicorp.raft_process import (
+    EngineProcess,
+    command_line,
+    find_program,
+    how_it_ended,
+)
+from matchengine.replication.backends.hashicorp.status import role_of, status_of
+from matchengine.replication.backends.worker_thread import WorkerThread
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import (
+    Done,
+    EngineStatus,
+    Failure,
+    Listener,
+    Outcome,
+    Settle,
+    refusal_error,
+)
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.types import (
+    Configuration,
+    Entry,
+    Index,
+    Role,
+    ServerId,
+    SnapshotMeta,
+)
+from matchengine.replication.replica.applier import Applier
+from matchengine.util.answers import Answer
+from matchengine.util.shielding import outlast_opening
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+_LAST_WORDS_S: Final = 5.0
+_ACCEPT_PAUSE_S: Final = 1.0
+#: Limit for pending requests, barriers included; the Raft process has room for as many.
+_MOST_REQUESTS: Final = 8 * 1024
+#: The errors for the codes of the Raft process; all other codes are RefusedErrors.
+_ERRORS: Final[Mapping[Code, type[MatchEngineError]]] = {
+    Code.UNKNOWN: UnknownOutcomeError,
+    Code.BUSY: BusyError,
+    Code.STOPPED: StoppedError,
+}
+
+
+class HashicorpEngine:
+    """See :class:`matchengine.replication.contracts.backend.Engine`."""
+
+    def __init__(self, config: NodeConfig, machine: StateMachine, listener: Listener) -> None:
+        self._config = config
+        self._machine = machine
+        self._listener = listener
+        self._numbers = count(1)
+        self._proposals = PendingProposals()
+        self._requests: dict[int, Settle[frames.BridgeOutcome]] = {}
+        self._looking = False
+        self._readers: list[Done] = []
+        self._barrier_under_way = False
+        self._soft_state = SoftState(Role.FOLLOWER, 0, "", "")
+        self._terms_seen = 0
+        self._last_status: EngineStatus | None = None
+        self._next: Index = 1
+        self._stopped: Exception | None = None
+        self._last_words = ""
+        self._hung_up = asyncio.Event()
+        self._control: Control | None = None
+        self._greetings: set[asyncio.Task[None]] = set()
+        self._kept = contextlib.ExitStack()
+        #: See :class:`matchengine.replication.contracts.backend.Engine`.
+        self.has_founded = False
+
+    # --- life ------------------------------------------------------------------------------
+
+    async def open(self) -> None:
+        """Start the Raft process and wait until it has restored its snapshot."""
+        self._loop = asyncio.get_running_loop()
+        program = find_program(self._config.engine_program)
+        self._data_dir = await outlast_opening(asyncio.to_thread(open_directory, self._config))
+        self._kept.callback(self._data_dir.close)
+        try:
+            self._begin(program)
+        except BaseException:
+            self._kept.close()
+            raise
+        try:
+            await self._ready
+            await asyncio.to_thread(complete, self._data_dir)
+        except BaseException as error:
+            self.stop(error if isinstance(error, Exception) else StoppedError("the start was cancelled"))
+            await self.close()
+            raise
+
+    def _begin(self, program: Path) -> None:
+        """Start the Raft process; ``_kept`` gets everything that has to be released."""
+        self._open_sockets(self._data_dir.path / "run")
+        self._worker = WorkerThread(self._loop)
+        self._kept.callback(self._worker.close)
+        self._snapshots = BridgeSnapshots(self._loop, self._captured)
+        self._kept.callback(self._snapshots.close)
+        self._applier = self._make_applier()
+        self._ready: asyncio.Future[None] = self._loop.create_future()
+        self._accepting = self._loop.create_task(self._accept())
+        self._kept.callback(self._accept_no_more)
+        command = command_line(program, self._config, bridge=self._folder.path, data=raft_path(self._data_dir))
+        self._process = EngineProcess(command, self._data_dir.lock, self._loop)
+        self._pulse = Pulse(self._loop, self._silent)
+        self._process.ended.add_done_callback(lambda _: self._ended())
+
+    def _open_sockets(self, path: Path) -> None:
+        try:
+            self._folder = SocketFolder(path)
+            self._kept.callback(self._folder.close)
+            self._listener_socket = self._folder.listen("bridge")
+        except OSError as error:
+            raise StorageError(f"{path}: {error}; the node needs this folder for its sockets") from error
+        self._kept.callback(self._listener_socket.close)
+
+    def _make_applier(self) -> Applier:
+        return Applier(
+            self._machine,
+            None,
+            worker=self._worker,
+            snapshots=self._snapshots,
+            policy=self._config.snapshots.staggered(self._config.id),
+            on_applied=self._applied,
+            on_snapshot=lambda _meta: None,
+            on_error=self._failed,
+            on_more=self._go_on_soon,
+            on_due=self._ask_for_snapshot,
+        )
+
+    @property
+    def replica(self) -> HashicorpEngine:
+        """The engine itself."""
+        return self
+
+    @property
+    def cluster_id(self) -> str:
+        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        return self._data_dir.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        self._data_dir.keep_cluster_id(cluster_id)
+
+    @property
+    def service_address(self) -> str:
+        """A private socket: the Raft process listens at the node's address and forwards calls to the services."""
+        return f"unix:{self._folder.socket_path('services')}"
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Do nothing: peers connect to the Raft process."""
+
+    def stop(self, error: Exception) -> None:
+        """Shut Raft down; its process forwards calls to the services until :meth:`close`."""
+        if self._stopped is not None:
+            return
+        self._stopped = error
+        self._pulse.stop()
+        self._start_failed(error)
+        self._fail_everything(error)
+        if self._control is not None:
+            self._send_request(BridgeRequest(BridgeOperation.SHUTDOWN), lambda _: None)
+        self._listener.stopped(error)
+
+    async def close(self) -> None:
+        """End the Raft process, then unlock the directory."""
+        if self._control is not None:
+            self._control.close()
+        else:
+            self._process.kill()
+        await self._process.close()
+        self._kept.close()
+
+    def _accept_no_more(self) -> None:
+        self._accepting.cancel()
+        for greeting in self._greetings:
+            greeting.cancel()
+
+    # --- connections -----------------------------------------------------------------------
+
+    async def _accept(self) -> None:
+        while True:
+            try:
+                connection, _ = await self._loop.sock_accept(self._listener_socket)
+            except OSError as error:  # such as too many open files, some of which may be closed soon
+                logger.warning("the HashiCorp Raft process waits for a connection: %(error)s", {"error": error})
+                await asyncio.sleep(_ACCEPT_PAUSE_S)
+            else:
+                self._background(self._greet(connection))
+
+    def _background(self, work: Coroutine[Any, Any, None]) -> None:
+        task = self._loop.create_task(work)
+        self._greetings.add(task)
+        task.add_done_callback(self._greetings.discard)
+
+    async def _greet(self, connection: socket.socket) -> None:
+        connection.setblocking(False)
+        try:
+            hello = await greet(connection, self._config.id)
+            await self._welcome(hello, connection)
+        except (EngineError, OSError) as error:
+            connection.close()
+            if self._control is None:
+                self._hung_up.set()
+            self._failed(error)
+
+    async def _welcome(self, hello: frames.Hello, connection: socket.socket) -> None:
+        if hello.purpose is Purpose.CONTROL and self._control is None:
+            self._control = control = Control(self._take, self._lost)
+            await self._loop.connect_accepted_socket(lambda: control, connection)
+            return
+        connection.setblocking(True)
+        if hello.purpose is Purpose.SNAPSHOT:
+            self._snapshots.arrived(hello.id, SnapshotConnection(connection))
+        elif hello.purpose is Purpose.RESTORE:
+            self._restore(hello, SnapshotConnection(connection))
+        else:
+            raise EngineError("bridge: a second control connection")
+
+    def _lost(self, error: Exception | None) -> None:
+        """The control connection has ended, or an invalid frame came."""
+        self._control = None
+        self._hung_up.set()
+        if error is None or isinstance(error, OSError):
+            error = BrokenOffError("bridge: the HashiCorp Raft process has closed its connection")
+        self._failed(error)
+
+    def _failed(self, error: Exception) -> None:
+        """Stop; after a broken connection, first wait for the exit code and the last message, which tell the cause."""
+        if self._stopped is None and isinstance(error, BrokenOffError):
+            self._background(self._bury(error))
+        else:
+            self.stop(error)
+
+    def _ended(self) -> None:
+        self._failed(BrokenOffError("bridge: the HashiCorp Raft process has ended"))
+
+    async def _bury(self, error: BrokenOffError) -> None:
+        """Stop when the process has ended and its last message has arrived, or after a few seconds."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_LAST_WORDS_S):
+                await asyncio.shield(self._process.ended)
+                await self._hung_up.wait()
+        if self._process.ended.done():
+            said = f": {self._last_words}" if self._last_words else ""
+            how = how_it_ended(self._process.ended.result())
+            self.stop(EngineError(f"the HashiCorp Raft process (pid {self._process.pid}) {how}{said}"))
+        else:
+            self.stop(error)
+
+    def _silent(self) -> None:
+        """The Raft process hangs: kill it, so that pending calls end and another node can lead."""
+        pid = self._process.pid
+        silence_s = round(PATIENCE * ROUND_S)
+        self.stop(EngineError(f"the HashiCorp Raft process (pid {pid}) has sent nothing for {silence_s} s; killing it"))
+        self._process.kill()
+
+    def _start_failed(self, error: Exception) -> None:
+        if not self._ready.done():
+            self._ready.set_exception(error)
+
+    # --- frames ----------------------------------------------------------------------------
+
+    def _take(self, kind: FrameKind, body: bytes) -> None:
+        self._pulse.heard()
+        if self._stopped is not None:
+            if kind is FrameKind.FAILURE:
+                logger.error("the HashiCorp Raft process: %(error)s", {"error": body.decode(errors="replace")})
+            return
+        if kind is FrameKind.ENTRIES:
+            self._take_entries(frames.decode_entries(body))
+        elif kind is FrameKind.OUTCOME:
+            self._take_outcome(frames.decode_outcome(body))
+        elif kind is FrameKind.STATE:
+            self._take_state(frames.decode_json(body, ServerStanding))
+        elif kind is FrameKind.CAPTURE:
+            self._snapshots.expect(frames.decode_number(body))
+            self._applier.capture(lambda _: None)
+        elif kind is FrameKind.RELEASE:
+            self._snapshots.released(frames.decode_number(body))
+        elif kind is FrameKind.PING:
+            self._send(frames.frame(FrameKind.PONG, body))
+        elif kind is FrameKind.READY:
+            self.has_founded = self._config.bootstrap and body == b"\1"
+            self._ready.set_result(None)
+        elif kind is FrameKind.FAILURE:
+            self._last_words = body.decode(errors="replace")
+        else:
+            raise EngineError(f"bridge: unexpected frame of kind {kind.name}")
+
+    def _take_entries(self, entries: tuple[Entry, ...]) -> None:
+        for entry in entries:
+            if entry.index != self._next:
+                what = "skipped" if entry.index > self._next else "applied twice"
+                raise EngineError(f"bridge: expected entry {self._next}, got {entry.index}; an entry would be {what}")
+            self._next += 1
+        self._applier.apply(entries)
+
+    def _take_state(self, standing: ServerStanding) -> None:
+        if standing.term != self._soft_state.term:
+            self._terms_seen += 1
+        self._soft_state = SoftState(role_of(standing), standing.term, standing.leader_id, standing.leader_address)
+        self._listener.soft_state_changed(self._soft_state)
+
+    def _take_outcome(self, outcome: frames.BridgeOutcome) -> None:
+        error = None if outcome.code is Code.OK else self._error_of(outcome)
+        if outcome.id in self._proposals:
+            self._proposals.settle(outcome.id, outcome.index, error)
+            return
+        asked = self._requests.pop(outcome.id, None)
+        if asked is None:
+            raise EngineError(f"bridge: outcome for unknown request {outcome.id}")
+        asked(outcome if error is None else Failure(error))
+
+    def _error_of(self, outcome: frames.BridgeOutcome) -> MatchEngineError:
+        if outcome.code is Code.NOT_LEADER:
+            return refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state)
+        return _ERRORS.get(outcome.code, RefusedError)(outcome.more.decode(errors="replace"))
+
+    # --- the state machine -----------------------------------------------------------------
+
+    def _go_on_soon(self) -> None:
+        self._loop.call_soon(self._go_on)
+
+    def _go_on(self) -> None:
+        try:
+            self._applier.go_on()
+        except Exception as error:  # noqa: BLE001 - entries may be applied in part, so the node has to stop
+            self._failed(error)
+
+    def _applied(self, entries: tuple[Entry, ...], results: Iterable[Answer], index: Index) -> None:
+        self._proposals.keep(entries, results)
+        if not entries:
+            self._snapshots.restored()
+        self._send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
+
+    def _captured(self, capture: int) -> None:
+        self._send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(capture)))
+
+    def _restore(self, hello: frames.Hello, stream: SnapshotConnection) -> None:
+        self._snapshots.give_up()  # the worker has to be free for the restore
+        self._snapshots.restore_from(stream)
+        self._next = hello.index + 1
+        self._applier.restore(SnapshotMeta(hello.index, hello.term, Configuration(), size=hello.size))
+
+    def _ask_for_snapshot(self) -> None:
+        def taken(outcome: frames.BridgeOutcome | Failure) -> None:
+            if isinstance(outcome, Failure) and self._stopped is None:
+                logger.warning("the snapshot failed: %(error)s", {"error": outcome.error})
+
+        # Beyond the limit for pending requests: the applier asks only once for each snapshot that is due.
+        self._send_request(BridgeRequest(BridgeOperation.SNAPSHOT), taken)
+
+    # --- proposals -------------------------------------------------------------------------
+
+    def propose(self, data: bytes, done: Done, extensions: bytes = b"") -> None:
+        """Replicate a command."""
+        size = len(data) + len(extensions)
+        refusal = StoppedError(str(self._stopped)) if self._stopped is not None else self._proposals.refusal(size)
+        if refusal is not None:
+            done(Failure(refusal))
+            return
+        number = next(self._numbers)
+        self._proposals.begin(number, size, self._soft_state.term, done)
+        self._send(frames.encode_proposal(number, self._listener.now_ns(), data, extensions))
+
+    def barrier(self, done: Done) -> None:
+        """Append a barrier after all earlier proposals."""
+        self._ask_index(BridgeRequest(BridgeOperation.BARRIER), done, lasting=True)
+
+    def change_membership(self, change: ChangeMembership, done: Done) -> None:
+        """Change one server; done when this node has applied the change."""
+        request = BridgeRequest(
+            BridgeOperation.CHANGE, change.kind.name, change.server_id, change.address, change.prev_index
+        )
+        self._ask_index(request, done, lasting=True)
+
+    def transfer_leadership(self, target: ServerId | None, done: Done) -> None:
+        """Hand leadership over."""
+        self._ask_index(BridgeRequest(BridgeOperation.TRANSFER, server=target or ""), done, lasting=True)
+
+    def read_index(self, done: Done) -> None:
+        """Confirm the leadership with a barrier, because HashiCorp's VerifyLeader also counts non-voters.
+
+        All reads that arrive during one barrier share the next one.
+        """
+        self._readers.append(done)
+        if not self._barrier_under_way:
+            self._begin_barrier()
+
+    def _begin_barrier(self) -> None:
+        readers, self._readers = self._readers, []
+        self._barrier_under_way = True
+
+        def passed(outcome: Outcome | Failure) -> None:
+            self._barrier_under_way = False
+            if isinstance(outcome, Failure) and isinstance(outcome.error, UnknownOutcomeError):
+                # Whether the barrier takes effect is open, but the reads have none.
+                outcome = Failure(refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state))
+            if self._readers:
+                self._begin_barrier()
+            for done in readers:
+                done(outcome)
+
+        self._ask_index(BridgeRequest(BridgeOperation.BARRIER), passed)
+
+    def wait_applied(self, index: Index, done: Done) -> None:
+        """Done once the state machine has passed ``index``."""
+        if self._stopped is not None:
+            done(Failure(StoppedError(str(self._stopped))))
+            return
+        self._applier.wait_applied(index, done)
+        if index >= self._next and not self._looking:
+            self._look(index)
+
+    def _look(self, index: Index) -> None:
+        """Ask Raft, once for all waiting reads: it sends no frame for a no-op or a barrier that it has applied."""
+
+        def looked(outcome: frames.BridgeOutcome | Failure) -> None:
+            self._looking = False
+            furthest = self._applier.awaited
+            # Entries that have arrived are applied without asking.
+            if furthest >= self._next and not isinstance(outcome, Failure):
+                self._look(furthest)
+
+        self._looking = True
+        self._send_request(BridgeRequest(BridgeOperation.AWAIT, index=index), looked)
+
+    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``look()`` on the worker, after everything that Raft has applied."""
+
+        def settled(outcome: frames.BridgeOutcome | Failure) -> None:
+            if isinstance(outcome, Failure):
+                done(outcome)
+            else:
+                self._applier.examine(look, done)
+
+        self._ask(BridgeRequest(BridgeOperation.AWAIT), settled)
+
+    def snapshot(self, done: Done) -> None:
+        """Take a snapshot now."""
+        if not self._applier.has_news:
+            done(Failure(NothingNewError()))
+            return
+        self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), done)
+
+    # --- status ----------------------------------------------------------------------------
+
+    @property
+    def soft_state(self) -> SoftState:
+        """The last state that the Raft process has reported."""
+        return self._soft_state
+
+    @property
+    def applied(self) -> Index:
+        """Index of the newest entry that the state machine has passed."""
+        return self._applier.applied
+
+    @property
+    def machine_is_readable(self) -> bool:
+        """False while a command is half executed, or a snapshot replaces the state."""
+        return self._applier.is_readable
+
+    def status(self, done: Settle[EngineStatus]) -> None:
+        """Ask the Raft process; after a stop, return its last answer."""
+
+        def told(outcome: frames.BridgeOutcome | Failure) -> None:
+            if not isinstance(outcome, Failure):
+                self._last_status = self._status_of(frames.decode_json(outcome.more, StatusReport))
+                done(self._last_status)
+            else:
+                done(outcome if self._stopped is None else self._status_after_stop())
+
+        self._ask(BridgeRequest(BridgeOperation.STATUS), told)
+
+    def _status_of(self, report: StatusReport) -> EngineStatus:
+        return status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
+
+    def _status_after_stop(self) -> EngineStatus:
+        last = self._last_status or self._status_of(
+            StatusReport("Follower", self._soft_state.term, "", "", 0, 0, 0, 0, 0, 0, None, 0, 0.0, None)
+        )
+        return msgspec.structs.replace(last, role=Role.FOLLOWER, applied_index=self._applier.applied, is_shut_down=True)
+
+    # --- asking ----------------------------------------------------------------------------
+
+    def _ask_index(self, request: BridgeRequest, done: Done, *, lasting: bool = False) -> None:
+        """A ``lasting`` request may still take effect if the engine stops before the answer arrives."""
+        begun = self._stopped is None
+
+        def told(outcome: frames.BridgeOutcome | Failure) -> None:
+            if not isinstance(outcome, Failure):
+                done(Outcome(outcome.index))
+            elif lasting and begun and isinstance(outcome.error, StoppedError):
+                done(Failure(UnknownOutcomeError(f"node stopped: {outcome.error}")))
+            else:
+                done(outcome)
+
+        self._ask(request, told)
+
+    def _ask(self, request: BridgeRequest, told: Settle[frames.BridgeOutcome]) -> None:
+        if self._stopped is not None:
+            told(Failure(StoppedError(str(self._stopped))))
+        elif len(self._requests) >= _MOST_REQUESTS:
+            told(Failure(BusyError(f"{_MOST_REQUESTS} requests are pending already")))
+        else:
+            self._send_request(request, told)
+
+    def _send_request(self, request: BridgeRequest, told: Settle[frames.BridgeOutcome]) -> None:
+        number = next(self._numbers)
+        self._requests[number] = told
+        self._send(frames.encode_request(number, request))
+
+    def _send(self, data: bytes) -> None:
+        if self._control is not None:
+            self._control.send(data)
+
+    def _fail_everything(self, error: Exception) -> None:
+        stopped = StoppedError(str(error))
+        self._applier.stop(stopped)
+        self._snapshots.give_up()
+        self._proposals.give_up(UnknownOutcomeError(f"node stopped: {error}"))
+        requests, self._requests = self._requests, {}
+        for told in requests.values():
+            told(Failure(stopped))

@@ -1,0 +1,122 @@
+"""Finds, starts and ends the process that runs HashiCorp Raft."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import subprocess
+import threading
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from matchengine.errors import EngineError
+from matchengine.replication.config import NodeConfig
+from matchengine.util.user_files import expand_home
+
+PROGRAM: Final = "matchengine-hashicorp"
+PROGRAM_VARIABLE: Final = "MATCHENGINE_HASHICORP"
+_PACKAGE: Final = Path(__file__).resolve().parents[3]
+_STOP_S: Final = 10.0
+#: Limit for the entries that stay in the log after a snapshot.  Raft does not count bytes, so this bounds disk usage.
+_MOST_TRAILING_ENTRIES: Final = 2048
+#: Raft takes no snapshots by itself: the applier decides, because it also counts bytes.
+_NEVER: Final = 2**62
+
+
+def find_program(named: str | Path | None = None) -> Path:
+    """The program: as named, from the environment, beside the sources, in the package, or on the path.
+
+    Raises EngineError, with instructions to build it.
+    """
+    for source, path in (("engine_program", named), (PROGRAM_VARIABLE, expand_home(os.getenv(PROGRAM_VARIABLE, "")))):
+        if path:
+            if not os.access(path, os.X_OK) or Path(path).is_dir():
+                raise EngineError(f"{source}: {path} is not an executable file")
+            return Path(path)
+    for candidate in (_PACKAGE.parents[1] / "build" / "engine" / PROGRAM, _PACKAGE / PROGRAM):
+        if os.access(candidate, os.X_OK):
+            return candidate
+    found = shutil.which(PROGRAM)
+    if found is None:
+        raise EngineError(
+            f"program {PROGRAM} was not found; install Go 1.22 or newer and build it with `make engine`, "
+            f"or set {PROGRAM_VARIABLE} to its path"
+        )
+    return Path(found)
+
+
+def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
+    """The command that starts the program; ``bridge`` is the folder of the sockets, ``data`` that of Raft's files."""
+    timing = config.timing
+    options = {
+        "bridge": bridge,
+        "raft_id": config.id,
+        "address": config.address,
+        "listen": config.listen_address,
+        "tls": config.tls,
+        "connections": config.connections,
+        "memory": config.memory,
+        "raft_data_dir": data,
+        "raft_bootstrap": str(config.bootstrap).lower(),
+        "heartbeat_timeout": f"{timing.heartbeat_timeout_ms}ms",
+        "election_timeout": f"{timing.election_timeout_ms}ms",
+        "leader_lease_timeout": f"{timing.leader_lease_timeout_ms}ms",
+        "commit_timeout": f"{timing.commit_interval_ms}ms",
+        "patience": f"{2 * timing.election_timeout_ms}ms",
+        "snapshot_threshold": _NEVER,
+        "trailing_logs": min(config.trailing_entries, _MOST_TRAILING_ENTRIES),
+    }
+    return [str(program), *(f"--{name}={value}" for name, value in options.items())]
+
+
+class EngineProcess:
+    """The child process; ``ended`` gets its exit code.
+
+    It inherits ``lock``, so the data directory is locked until both processes of the node have ended.
+    """
+
+    def __init__(self, command: Sequence[str], lock: int, loop: asyncio.AbstractEventLoop) -> None:
+        self.ended: asyncio.Future[int] = loop.create_future()
+        self._loop = loop
+        try:
+            # Without a shell, and the program is this project's.
+            self._process = subprocess.Popen(  # noqa: S603
+                command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, pass_fds=(lock,)
+            )
+        except OSError as error:
+            raise EngineError(f"{command[0]}: cannot be started: {error}") from error
+        threading.Thread(target=self._watch, name="matchengine-engine", daemon=True).start()
+
+    @property
+    def pid(self) -> int:
+        """The process id."""
+        return self._process.pid
+
+    async def close(self) -> None:
+        """Wait for its end, and kill it after ten seconds."""
+        done, _ = await asyncio.wait([self.ended], timeout=_STOP_S)
+        if not done:
+            self._process.kill()
+            await self.ended
+
+    def kill(self) -> None:
+        """Send SIGKILL."""
+        self._process.kill()
+
+    def _watch(self) -> None:
+        code = self._process.wait()
+        try:
+            self._loop.call_soon_threadsafe(self._note, code)
+        except RuntimeError:
+            return  # the loop is closed, so no callback can run
+
+    def _note(self, code: int) -> None:
+        if not self.ended.done():
+            self.ended.set_result(code)
+
+
+def how_it_ended(code: int) -> str:
+    """The exit code in words, for an error message."""
+    return f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"

@@ -1,0 +1,300 @@
+"""The native engine: the replica with its disk, its network and its clock on asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import random
+import time
+from pathlib import Path
+from typing import Final
+
+import grpc
+
+from matchengine.errors import StorageError
+from matchengine.replication.admission.guard import calling_node
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.backends.native.disk_thread import DiskThread
+from matchengine.replication.backends.native.founding import find_running, founding_state
+from matchengine.replication.backends.native.leader_contact import LeaderContact
+from matchengine.replication.backends.native.measured_network import MeasuredNetwork
+from matchengine.replication.backends.native.peers_recovery import recover_if_asked
+from matchengine.replication.backends.native.quiescence import Quiescence
+from matchengine.replication.backends.native.rest import Rest
+from matchengine.replication.backends.native.ticker import Ticker
+from matchengine.replication.backends.worker_thread import WorkerThread
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.messages import Request
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.settings import RaftConfig
+from matchengine.replication.raft.status import PeerStatus, ServerStatus
+from matchengine.replication.raft.types import EntryType, HardState, Restored, Role
+from matchengine.replication.replica.contracts import InboundCall
+from matchengine.replication.replica.replica import Replica
+from matchengine.replication.storage.storage import open_storage
+from matchengine.replication.transport.network import GrpcNetwork
+from matchengine.replication.transport.server import RaftTransportService, add_transport
+from matchengine.util.shielding import outlast, outlast_opening
+from matchengine.v1.cluster_pb2_grpc import add_QuiescenceServicer_to_server
+
+logger = logging.getLogger(__name__)
+
+#: How long a follower pauses between two steps of a long command, about as long as a step: its leader may run on the
+#: same machine, and clients wait for the leader.
+_PAUSE_S: Final = 0.002
+#: With so many committed entries to apply, a follower does not pause: under constant load it would fall behind.
+_PAUSE_BACKLOG: Final = 64
+#: With so many entries and bytes that are not known to be committed, a node waits a moment for more events before it
+#: serves the replica, which saves rounds of appends, syncs and answers.  Small commands have waited for each other
+#: before they were proposed (:mod:`matchengine.replication.ingress.grouping`).
+_CROWD: Final = 8
+_CROWD_BYTES: Final = 32 * 1024
+_GATHER_S: Final = 0.002
+#: The first tick may come at once, so two are the fewest that outlast a round of appends.
+_LAG_TICKS: Final = 2
+#: The first entry of a cluster and that of each term have no time stamp, so the age of the log is that of a later one.
+_STAMPS_SEARCHED: Final = 64
+
+
+class NativeEngine:
+    """See :class:`matchengine.replication.contracts.backend.Engine`."""
+
+    def __init__(
+        self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsFolder | None = None
+    ) -> None:
+        self._config = config
+        self._tls = tls
+        self._machine = machine
+        self._listener = listener
+        self._contact = LeaderContact(config.timing.tick_ms, time.monotonic)
+        self._pump_due = False
+        #: The next step of a long command, while a follower pauses before it.
+        self._pause: asyncio.TimerHandle | None = None
+        self._shut_down = False
+        #: Whether the log began with the founding entry alone, at this start.
+        self._founds = False
+
+    # --- life ------------------------------------------------------------------------------
+
+    async def open(self) -> None:
+        """Open the data directory and start the replica."""
+        self._loop = asyncio.get_running_loop()
+        folder = Path(self._config.data_dir)
+        self._storage = await outlast_opening(asyncio.to_thread(open_storage, folder, self._config.id))
+        try:
+            # A cancelled start ends when no thread uses the files any more.
+            self._build(await self._found(await outlast(asyncio.to_thread(self._restore))))
+        except BaseException:
+            self._storage.close()
+            raise
+
+    def _restore(self) -> Restored:
+        return recover_if_asked(self._storage, self._storage.restore(), self._config, self._machine)
+
+    async def _found(self, restored: Restored) -> Restored:
+        """The founding state instead of ``restored`` if this node founds a cluster now."""
+        config = self._config
+        if not config.founders:
+            return restored
+        first = founding_state(config.founders)
+        if not restored.entries and restored.snapshot is None:
+            if reason := await self._why_not_to_found(restored.hard_state, first.hard_state):
+                text = "node %(node)s founds no cluster, because %(reason)s; it waits for that cluster's leader"
+                logger.warning(text, {"node": config.id, "reason": reason})
+                return restored
+            await outlast(asyncio.to_thread(self._storage.bootstrap, first))
+            restored = first
+        elif config.bootstrap:
+            text = "node %(node)s goes on with the state in its folder; nothing is bootstrapped"
+            logger.info(text, {"node": config.id})
+        self._founds = restored.entries == first.entries and restored.snapshot is None
+        return restored
+
+    async def _why_not_to_found(self, state: HardState, first: HardState) -> str:
+        """What tells that the founders' cluster runs already, although this node has no log; ``""`` if nothing does."""
+        config = self._config
+        if config.members and state not in (HardState(), first):
+            return f"it has heard of one already, in term {state.term}"
+        others = [address for address in config.members.values() if address != config.address]
+        running = await find_running(others, self._tls)
+        return f"{running} belongs to one already" if running else ""
+
+    @property
+    def has_founded(self) -> bool:
+        """Whether this node is a founder and its log has no command yet, so that a leader's next one is the first."""
+        if not self._founds:
+            return False
+        log = self.replica.core.log
+        self._founds = log.snapshot is None and not any(
+            entry.type is EntryType.COMMAND for entry in log.slice(log.first_index, log.last_index)
+        )
+        return self._founds
+
+    def _build(self, restored: Restored) -> None:
+        config, timing = self._config, self._config.timing
+        self._disk = DiskThread(self._storage, self._loop)
+        self._worker = WorkerThread(self._loop)
+        snapshots = self._storage.snapshots
+        self._network = GrpcNetwork(
+            config.id,
+            config.address,
+            timing,
+            lambda meta: (meta.size, snapshots.open(meta)),
+            self._loop,
+            self._tls,
+            lambda: self.cluster_id,
+        )
+        self._measured = MeasuredNetwork(self._network) if config.metrics else None
+        self.replica = Replica(
+            RaftConfig(
+                config.id, config.address, timing, max_lag_ticks=_LAG_TICKS, trailing_entries=config.trailing_entries
+            ),
+            restored,
+            self._machine,
+            rng=random.SystemRandom(),
+            disk=self._disk,
+            network=self._measured or self._network,
+            worker=self._worker,
+            clock=self._listener,
+            snapshots=snapshots,
+            policy=config.snapshots,
+            wake=self._wake,
+            on_soft_state=self._soft_state_changed,
+            on_stop=self._stopped,
+            on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
+        )
+        rest = Rest(self.replica.core, self.replica.heartbeat_ticks)
+        self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, rest)
+        self._quiescence = Quiescence(self.replica, rest, self._ticker, self._network)
+        self._storage.watch(self._storage_failed)
+
+    @property
+    def cluster_id(self) -> str:
+        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        return self._storage.data_dir.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        self._storage.data_dir.keep_cluster_id(cluster_id)
+
+    @property
+    def service_address(self) -> str:
+        """Peers and clients use the same server."""
+        return self._config.listen_address
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Add the services that peers call."""
+        config, snapshots = self._config, self._storage.snapshots
+        identify = None if self._tls is None else calling_node
+        service = RaftTransportService(config.id, config.address, self._receive, snapshots.create, self._loop, identify)
+        add_transport(service, server)
+        add_QuiescenceServicer_to_server(self._quiescence, server)
+
+    def stop(self, error: Exception) -> None:
+        """Stop the clock and the replica."""
+        self._ticker.stop()
+        self._quiescence.stop()
+        self.replica.stop(error)
+
+    async def close(self) -> None:
+        """Close the connections to peers, wait for the disk, and unlock the directory."""
+        await self._network.close()
+        self._worker.close()
+        # A snapshot that is being written has its file in the directory.
+        if await self._disk.close() and await self._worker.wait_written():
+            await asyncio.to_thread(self._storage.close)
+
+    # --- driving the replica ---------------------------------------------------------------
+
+    def _receive(self, call: InboundCall, request: Request) -> None:
+        self._ticker.catch_up()  # the election timer begins at the time of this request
+        self.replica.receive(call, request)
+
+    def _wake(self) -> None:
+        """There is something to do, which does not wait for a pause between two steps."""
+        if self._pause is not None:
+            self._pause.cancel()
+            self._pause, self._pump_due = None, False
+        if not self._pump_due:
+            self._pump_due = True
+            if self._is_crowded:
+                self._loop.call_later(_GATHER_S, self._pump)
+            else:
+                self._loop.call_soon(self._pump)
+
+    @property
+    def _is_crowded(self) -> bool:
+        log = self.replica.core.log
+        return log.last_index - log.commit >= _CROWD and log.size(log.commit, log.last_index) >= _CROWD_BYTES
+
+    def _pump(self) -> None:
+        self._pause = None
+        try:
+            self._ticker.catch_up()
+            has_more = self.replica.pump()
+            self._ticker.adjust()
+            self._quiescence.look()
+        except Exception as error:  # noqa: BLE001 - the work may be done in part, so the node has to stop
+            self.replica.stop(error)
+            return
+        # Until here, the replica's own calls of _wake have no effect: has_more covers them.
+        self._pump_due = has_more
+        if has_more and self._gives_way:
+            self._pause = self._loop.call_later(_PAUSE_S, self._pump)
+        elif has_more:
+            self._loop.call_soon(self._pump)
+
+    @property
+    def _gives_way(self) -> bool:
+        """Whether a follower can pause: only a long command is left, and few entries wait for it."""
+        replica = self.replica
+        if replica.soft_state.role is Role.LEADER or not replica.has_only_steps_left:
+            return False
+        return replica.core.log.commit - replica.applied < _PAUSE_BACKLOG
+
+    def _storage_failed(self, error: StorageError) -> None:
+        """Called on the thread that hit the error, because some storage calls have no caller to report it to."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed: the node has stopped
+            self._loop.call_soon_threadsafe(self.replica.stop, error)
+
+    def _soft_state_changed(self, state: SoftState) -> None:
+        self._contact.note(state)
+        self._listener.soft_state_changed(state)
+
+    def _stopped(self, error: Exception) -> None:
+        self._shut_down = True
+        self._listener.stopped(error)
+
+    # --- status ----------------------------------------------------------------------------
+
+    def status(self, done: Settle[EngineStatus]) -> None:
+        """The status of the core, with the times of the disk and of the last contact."""
+        server = self.replica.status()
+        status = EngineStatus(
+            **{field: getattr(server, field) for field in ServerStatus.__struct_fields__},
+            address=self._config.address,
+            fsync_us=self._storage.fsync_us_median(),
+            terms_seen=self.replica.terms_seen,
+            last_contact_ms=self._contact.age_ms(server.last_contact),
+            is_shut_down=self._shut_down,
+            syncs=self._storage.log.syncs,
+            peers=server.peers,
+            durable_index=server.durable_index,
+            log=None if self._measured is None else self._log_figures(server.peers),
+            traffic={} if self._measured is None else self._measured.traffic(server.configuration),
+        )
+        done(status)
+
+    def _log_figures(self, peers: tuple[PeerStatus, ...]) -> LogFigures:
+        log, files = self.replica.core.log, self._storage.log
+        oldest = log.slice(log.first_index, min(log.last_index, log.first_index + _STAMPS_SEARCHED))
+        return LogFigures(
+            rotations=files.rotations,
+            removals=files.removals,
+            filled_in_ns=files.filled_in_ns,
+            oldest_stamp_ns=next((entry.appended_at for entry in oldest if entry.appended_at), 0),
+            lag_bytes={peer.id: log.size(peer.match, log.last_index) for peer in peers},
+        )

@@ -1,0 +1,61 @@
+"""Fetches a backup from a running cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from typing import BinaryIO, Final
+
+from matchengine.errors import MatchEngineError
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.member_status import known_members
+from matchengine.replication.client.server_role import is_leader
+
+#: How long a node may take for the next part.  Before the first one it copies the state and computes its hash.
+_PART_S: Final = 60.0
+
+
+async def fetch_backup(admin: Admin, addresses: Sequence[str], file: BinaryIO) -> None:
+    """Write a backup of the cluster to ``file``.
+
+    It comes from a follower if one can make it, because a node executes nothing while it copies its state.
+    """
+    first, others = await _begin(admin, await _sources(admin, addresses))
+    file.write(first)
+    async for part in others:
+        file.write(part)
+
+
+async def _begin(admin: Admin, sources: Sequence[str]) -> tuple[bytes, AsyncIterator[bytes]]:
+    """The first part and the others, from the first node that sends any; raises the error of the last node."""
+    for source in sources[:-1]:
+        parts = _parts(admin, source)
+        # A follower that has lost the leader refuses, and so does a node that is making another backup.
+        with suppress(MatchEngineError):
+            return await anext(parts, b""), parts
+    parts = _parts(admin, sources[-1])
+    return await anext(parts, b""), parts
+
+
+async def _parts(admin: Admin, source: str) -> AsyncIterator[bytes]:
+    parts = aiter(admin.backup(source))
+    try:
+        while part := await asyncio.wait_for(anext(parts, b""), _PART_S):
+            yield part
+    except TimeoutError:
+        raise MatchEngineError(f"{source} has sent nothing for {_PART_S:.0f} s") from None
+
+
+async def _sources(admin: Admin, addresses: Sequence[str]) -> list[str]:
+    """The nodes that answer: followers first, and of those the one that has applied the most."""
+    members = list(await known_members(admin, addresses)) or addresses
+    found = await asyncio.gather(*map(admin.try_status, members))
+    answering = [
+        (is_leader(status), -status.applied_index, address)
+        for address, status in zip(members, found, strict=True)
+        if status is not None
+    ]
+    if not answering:
+        raise MatchEngineError(f"there is no answer from {', '.join(members)}")
+    return [address for *_, address in sorted(answering)]

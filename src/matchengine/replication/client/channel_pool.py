@@ -1,0 +1,101 @@
+"""One gRPC channel for each node that a client talks to."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import ssl
+from typing import TypeAlias
+
+import grpc
+
+from matchengine.replication.auth.contexts import client_context
+from matchengine.replication.auth.expiry import CertificateExpiry
+from matchengine.replication.auth.folder import TlsFolder, current
+from matchengine.replication.auth.identity import session_name
+from matchengine.replication.auth.probe import explain_silence
+from matchengine.replication.transport.cluster_calls import for_cluster
+from matchengine.replication.transport.grpc_endpoints import service_channel
+
+#: The folder of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
+TlsPath: TypeAlias = str | os.PathLike[str]
+
+
+class ClusterIdentity:
+    """The cluster to which a client keeps: the one with this ``id``, or else the first that answers.
+
+    Clients that get the same object keep to the same cluster.  ``id`` is what ``matchengine cluster status`` shows.  It
+    stays empty for a cluster below library level 4.
+    """
+
+    def __init__(self, id: str = "") -> None:  # noqa: A002 - as that of a node
+        if id and not re.fullmatch("[0-9a-f]{16}", id):
+            raise ValueError(f"id: {id!r} is not the identity of a cluster, 16 hexadecimal digits in lower case")
+        self.id = id
+        #: Whether the cluster has served a call.
+        self.has_answered = False
+        #: When a cluster without an identity is asked again whether it has one, by the monotonic clock.
+        self.ask_again_s = 0.0
+
+
+class Channels:
+    """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
+
+    When the files in the folder have changed, new calls get new channels, which show the new certificate.
+    Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
+    For ``max_unread_bytes`` and ``background`` see :func:`transport.grpc_endpoints.service_channel`.
+    """
+
+    def __init__(
+        self,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
+        *,
+        background: bool = False,
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        self.cluster = cluster or ClusterIdentity()
+        self._background = background
+        self._max_unread_bytes = max_unread_bytes
+        self._folder = os.fspath(tls)
+        self._tls = TlsFolder(tls) if tls else None
+        self._credentials = current(self._tls)
+        self._channels: dict[str, grpc.aio.Channel] = {}
+        #: Calls that began before a change go on here; gRPC ends a connection that is not used.
+        self._outdated: list[grpc.aio.Channel] = []
+
+    def get(self, address: str) -> grpc.aio.Channel:
+        """The channel to ``address``."""
+        if self._tls is not None and self._tls.current is not self._credentials:
+            self._credentials = self._tls.current
+            self._outdated += self._channels.values()
+            self._channels.clear()
+        channel = self._channels.get(address)
+        if channel is None:
+            channel = service_channel(address, self._tls, self._max_unread_bytes, background=self._background)
+            channel = self._channels[address] = for_cluster(channel, lambda: self.cluster.id)
+        return channel
+
+    def tls_context(self) -> ssl.SSLContext | None:
+        """For a connection to a node without gRPC; None without a certificate."""
+        return None if self._tls is None else client_context(self._tls)
+
+    def client_name(self, given: str) -> str:
+        """The name under which nodes know a session, from the name that this client gives."""
+        return session_name("" if self._tls is None else str(self._tls.current.identity), given)
+
+    def expired(self) -> CertificateExpiry | None:
+        """The client's certificate or its authority, if that has expired."""
+        return None if self._tls is None else self._tls.expired()
+
+    async def explain_silence(self, address: str) -> str:
+        """What TLS has to do with it that the node at ``address`` does not answer; ``""`` if nothing."""
+        return await asyncio.to_thread(explain_silence, address, self._folder)
+
+    async def close(self) -> None:
+        """Close all of them."""
+        for channel in (*self._channels.values(), *self._outdated):
+            await channel.close()
+        self._channels.clear()
+        self._outdated.clear()

@@ -1,0 +1,174 @@
+"""The clients of any state machine: bytes in and out, or the commands and results of a :class:`matchengine.Machine`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from types import TracebackType
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+
+import grpc
+
+from matchengine.errors import RefusedError
+from matchengine.replication.client.channel_pool import TlsPath
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.leader_finder import read_any
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.contracts.machine import Machine, codec_of
+from matchengine.replication.sessions import MAX_COMMAND_BYTES
+from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.machine_pb2_grpc import MachineStub
+
+C = TypeVar("C")
+R = TypeVar("R")
+T = TypeVar("T")
+P = ParamSpec("P")
+
+
+class MachineWire:
+    """Commands as opaque bytes, over ``Machine.ApplyStream``."""
+
+    def open(self, channel: grpc.aio.Channel) -> Any:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return MachineStub(channel).ApplyStream()
+
+    def request(
+        self, session_id: int, sequence: int, acknowledged: int, command: bytes, position: int
+    ) -> pb.ApplyRequest:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return pb.ApplyRequest(
+            session_id=session_id,
+            sequence=sequence,
+            acknowledged=acknowledged,
+            command=command,
+            slices=True,
+            position=position,
+        )
+
+    def size(self, response: pb.ApplyResponse) -> int:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return len(response.answer)
+
+    def rest(self, response: pb.ApplyResponse, known: int) -> pb.ApplyResponse:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        response.answer = response.answer[known:]
+        return response
+
+    def answer(self, response: pb.ApplyResponse) -> bytes:
+        """The machine's answer."""
+        return response.answer
+
+    def assembly(self) -> _Bytes:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return _Bytes()
+
+
+class _Bytes:
+    """See :class:`matchengine.replication.client.session.Assembly`."""
+
+    def __init__(self) -> None:
+        self._parts: list[bytes] = []
+
+    def add(self, response: pb.ApplyResponse) -> None:
+        """The next slice."""
+        self._parts.append(response.answer)
+
+    def whole(self) -> bytes:
+        """The machine's answer."""
+        return b"".join(self._parts)
+
+
+class Client(SessionClient[bytes, bytes]):
+    """A session with a cluster that replicates any state machine: bytes in, bytes out.
+
+    Use it with ``async with``, in one event loop.  ``addresses`` are those of one or more nodes, as
+    ``"host:port,host:port"`` or a sequence; the leader is found through any of them.  A command takes effect once,
+    whatever fails meanwhile.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str],
+        *,
+        name: str = "",
+        timeout_s: float = TIMEOUT_S,
+        window: int = WINDOW,
+        tls: TlsPath = "",
+    ) -> None:
+        super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
+
+    def check(self, command: bytes) -> None:
+        """TypeError for what is not ``bytes``, RefusedError for a command that no entry can hold.
+
+        It gets no sequence: the server would refuse it, and every later command would wait behind it.
+        """
+        if not isinstance(command, bytes):
+            raise TypeError(f"command: {type(command).__name__} is not bytes")
+        if len(command) > MAX_COMMAND_BYTES:
+            raise RefusedError(f"command: {len(command)} bytes are above the limit of {MAX_COMMAND_BYTES}; split it")
+
+    async def query(self, request: bytes) -> bytes:
+        """A linearizable read, from any node; RefusedError when the machine cannot answer it."""
+        self.session.require_open()
+
+        async def ask(channel: grpc.aio.Channel) -> pb.QueryResponse:
+            response: pb.QueryResponse = await MachineStub(channel).Query(
+                pb.QueryRequest(query=request), timeout=ATTEMPT_S
+            )
+            return response
+
+        return (await read_any(self.addresses, self.channels, ask, self.timeout_s)).answer
+
+
+class MachineClient(Generic[C, R]):
+    """A session with a cluster that replicates ``machine``, a class derived from :class:`matchengine.Machine`.
+
+    It takes the machine's commands and returns its results; otherwise it is as :class:`Client`.
+    """
+
+    def __init__(
+        self,
+        machine: type[Machine[C, R]],
+        addresses: str | Sequence[str],
+        *,
+        name: str = "",
+        timeout_s: float = TIMEOUT_S,
+        window: int = WINDOW,
+        tls: TlsPath = "",
+    ) -> None:
+        self._codec = codec_of(machine)
+        self._client = Client(addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
+
+    async def open(self) -> None:
+        """Find the leader and open the session."""
+        await self._client.open()
+
+    async def close(self) -> None:
+        """End the session and the connections."""
+        await self._client.close()
+
+    async def __aenter__(self) -> Self:
+        await self._client.__aenter__()
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self._client.close()
+
+    async def apply(self, command: C) -> R:
+        """Have the machine execute one command, once; returns its result.
+
+        RejectedError when the machine rejects the command, RefusedError when it is too large, TypeError when it is not
+        one of the machine's, and UnknownOutcomeError when no answer comes in time: it may still take effect, once.
+        MachineError when it was executed, but its result does not have the type that the machine declares.
+        """
+        return self._codec.result_in(await self._client.apply(self._codec.encode(command)))
+
+    async def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """A linearizable read, from any node: ``await client.query(Store.get, "key")`` calls the method there.
+
+        ``method`` is one of the machine's that is marked with ``@query``.  RefusedError when it raises.
+        """
+        request, result_in = self._codec.ask(method, *args, **kwargs)
+        found: T = result_in(await self._client.query(request))
+        return found

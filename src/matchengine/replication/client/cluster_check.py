@@ -1,0 +1,125 @@
+"""Keeps a client with one cluster: learns its identity, and notices addresses that answer for another one.
+
+Rules of this file.  A client learns the identity after its first answer and before it uses that answer, because a node
+that is starting may not know it yet.  From then on every call names the cluster, and nodes of others refuse it.  Such a
+node counts as one that is down, as long as any address answers for the client's own cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from typing import Final
+
+import grpc
+
+from matchengine.errors import WrongClusterError
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.server_role import is_leader
+from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
+
+#: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
+_OTHERS_S: Final = 0.25
+#: How often a client that reads asks a cluster without an identity whether it was upgraded.
+ASK_AGAIN_S: Final = 10.0
+
+
+async def status_at(address: str, channels: Channels) -> StatusResponse | None:
+    """The status of a node of any cluster; None if it does not answer."""
+    try:
+        status: StatusResponse = await ClusterStub(channels.get(address)).Status(StatusRequest(), timeout=ATTEMPT_S)
+    except grpc.aio.AioRpcError:
+        return None
+    return status
+
+
+def cluster_of(status: StatusResponse) -> str | None:
+    """The identity of the node's cluster; ``""`` if that has none, and None if the node cannot know."""
+    knows_all = is_leader(status) and status.applied_index >= status.last_index
+    return status.cluster_id if status.cluster_id or knows_all else None
+
+
+async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
+    """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
+    cluster = channels.cluster
+    cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
+    found = {} if cluster.id else await _statuses_at(addresses, channels)
+    # Another client with the same ClusterIdentity may have learned it meanwhile.
+    own = cluster.id or next((status.cluster_id for status in found.values() if status.cluster_id), "")
+    for address, status in found.items():
+        if (other := cluster_of(status)) not in (None, own):
+            raise WrongClusterError(address, own, other or "")
+    # A busy leader, or a member of the cluster that was met without an identity, may lack this one because it is a
+    # stranger's.  To take it would send every later call there.
+    lacking = [status for status in found.values() if status.last_index and not status.cluster_id]
+    if not any(cluster.has_answered or is_leader(status) for status in lacking):
+        cluster.id = own
+    cluster.has_answered |= bool(own or found)
+
+
+async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:
+    """After an answer from ``address``: learn an identity that the cluster has got since the client met it."""
+    cluster = channels.cluster
+    if not cluster.id and time.monotonic() >= cluster.ask_again_s:
+        cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
+        # The others are asked only then, because one that is off would delay the reader each time.
+        if (status := await status_at(address, channels)) is not None and status.cluster_id:
+            await learn_cluster([*addresses, address], channels)
+
+
+async def is_usable(address: str, status: StatusResponse, addresses: Sequence[str], channels: Channels) -> bool:
+    """Whether a node belongs to the client's cluster; raises as :func:`require_cluster` if it does not.
+
+    Nodes of older programs do not refuse calls for another cluster, so only their status tells.
+    """
+    if channels.cluster.id in ("", status.cluster_id):
+        return True
+    await require_cluster([address, *addresses], channels)
+    return False
+
+
+async def confirm_cluster(address: str, addresses: Sequence[str], channels: Channels) -> bool:
+    """Whether the first response of a stream from ``address`` may be used; WrongClusterError as above."""
+    status = await status_at(address, channels) if channels.cluster.id else None
+    if status is not None and not await is_usable(address, status, addresses, channels):
+        return False
+    await learn_cluster([*addresses, address], channels)
+    return True
+
+
+async def require_cluster(addresses: Sequence[str], channels: Channels) -> None:
+    """Raise WrongClusterError if one of ``addresses`` answers for another cluster, and none for the client's."""
+    own, found = channels.cluster.id, await _statuses_at(addresses, channels)
+    if own not in map(cluster_of, found.values()):
+        for address, status in found.items():
+            if (other := cluster_of(status)) is not None:
+                raise WrongClusterError(address, own, other)
+
+
+async def _statuses_at(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
+    """The status of each node that answers, in their order; ends early when one is of the client's cluster."""
+    own, found = channels.cluster.id, dict[str, StatusResponse]()
+    loop = asyncio.get_running_loop()
+    enough = asyncio.Event()
+    silent = set(addresses)
+
+    async def ask(address: str) -> None:
+        status = await status_at(address, channels)
+        silent.remove(address)
+        if status is not None:
+            found[address] = status
+        if not silent or (own and status is not None and status.cluster_id == own):
+            enough.set()
+        elif not own and status is not None:
+            loop.call_later(_OTHERS_S, enough.set)
+
+    asking = [loop.create_task(ask(address)) for address in silent]
+    try:
+        await enough.wait()
+    finally:
+        for task in asking:
+            task.cancel()
+    return {address: found[address] for address in addresses if address in found}

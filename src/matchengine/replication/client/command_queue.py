@@ -1,0 +1,261 @@
+"""The commands of a session that have no answer yet, in the order of their sequences.
+
+Rules of this file.  Answers remove commands from the front of the queue; nothing else does.  After a stream has broken,
+its commands are written to the next one, with the same sequences.  An answer in slices continues there at the position
+that was reached, because all nodes have the same bytes.  There is no IO and no clock, so the simulator runs this code.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from enum import Enum
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from matchengine.errors import (
+    MatchEngineError,
+    RefusedError,
+    SessionClosedError,
+    SessionExpiredError,
+    SessionRefusedError,
+    UnknownOutcomeError,
+)
+from matchengine.replication.client.contracts import CallFailure, SliceBounds
+from matchengine.replication.sessions import SessionStatus
+
+C = TypeVar("C")
+T = TypeVar("T")
+
+#: Time for a node that still reports to be the leader to make progress, in seconds.
+PATIENCE_S: Final = 5.0
+
+
+_ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN)
+
+
+class MovedError(Exception):
+    """The stream must be replaced by a new one; another node may lead."""
+
+
+class NumberedCommand(Generic[C, T]):
+    """A command without a complete answer; ``ticket`` is what the owner needs to complete it.
+
+    ``position`` is the received part of its answer, in the units of the slices.
+    """
+
+    __slots__ = ("command", "position", "sequence", "ticket")
+
+    def __init__(self, sequence: int, command: C, ticket: T) -> None:
+        self.sequence = sequence
+        self.command = command
+        self.ticket = ticket
+        self.position = 0
+
+
+class Taken(NamedTuple, Generic[T]):
+    """The command that a response belongs to, and the number of its units that are already ``known``."""
+
+    ticket: T
+    known: int
+    is_last: bool
+
+
+class CommandQueue(Generic[C, T]):
+    """The commands of one session, from their submission to their answers.
+
+    ``session_id`` is 0 until the session is open.  ``acknowledged`` is the sequence of the last complete answer, and is
+    sent with each command.  ``progress`` increases with each answer and each slice.
+    """
+
+    def __init__(self) -> None:
+        self.session_id = 0
+        self.acknowledged = 0
+        self.progress = 0
+        self._next_sequence = 1
+        self._queue: deque[NumberedCommand[C, T]] = deque()
+        self._written = 0
+
+    def __len__(self) -> int:
+        return len(self._queue)
+
+    @property
+    def in_flight(self) -> int:
+        """The number of commands on the stream without an answer."""
+        return self._written
+
+    def add(self, command: C, ticket: T) -> None:
+        """Append a command."""
+        self._queue.append(NumberedCommand(self.take_sequence(), command, ticket))
+
+    def take_sequence(self) -> int:
+        """The next sequence, for a command that is sent by its own call while the queue is empty."""
+        sequence = self._next_sequence
+        self._next_sequence += 1
+        return sequence
+
+    def give_back(self, sequence: int) -> None:
+        """Free the last sequence again: its command was refused without a log entry."""
+        self._next_sequence = sequence
+
+    # --- one stream ------------------------------------------------------------------------
+
+    def next_to_write(self) -> NumberedCommand[C, T] | None:
+        """The next command for this stream, which then counts as written; None if there is none."""
+        if self._written == len(self._queue):
+            return None
+        self._written += 1
+        return self._queue[self._written - 1]
+
+    def stream_ended(self) -> None:
+        """The stream has ended: all commands have to be written again."""
+        self._written = 0
+
+    def answered(self, sequence: int, status: int, part: SliceBounds | None = None) -> Taken[T]:
+        """Match a response to the first command.
+
+        Raises MovedError if a new stream is necessary, SessionExpiredError and SessionRefusedError if the session has
+        ended.
+        """
+        check_status(sequence, status)
+        if not self._written or sequence != self._queue[0].sequence:
+            raise MovedError
+        if part is not None and part.more:
+            return self._sliced(self._queue[0], part)
+        known = self._queue[0].position - (0 if part is None else part.position)
+        if known < 0:
+            raise MovedError
+        self._written -= 1
+        self.acknowledged = sequence
+        self.progress += 1
+        return Taken(self._queue.popleft().ticket, known, is_last=True)
+
+    def _sliced(self, numbered: NumberedCommand[C, T], part: SliceBounds) -> Taken[T]:
+        """The units of the slice that are known: older nodes repeat the answer from its beginning."""
+        known, position = numbered.position - part.position, part.position + part.size
+        if known < 0:
+            raise MovedError
+        if position > numbered.position:
+            numbered.position = position
+            self.progress += 1
+        return Taken(numbered.ticket, min(known, part.size), is_last=False)
+
+    def give_up(self) -> list[T]:
+        """Clear the queue; returns the tickets of its commands."""
+        tickets = [numbered.ticket for numbered in self._queue]
+        self._queue.clear()
+        self._written = 0
+        return tickets
+
+
+def check_status(sequence: int, status: int) -> None:
+    """Raise the error for a status after which the session cannot go on with the next command."""
+    if status in _ANSWERED:
+        return
+    raise _refusal(sequence, status)
+
+
+_OPEN_OUTCOME: Final = "whether its unacknowledged commands took effect is unknown"
+_ENDINGS: Final[dict[SessionStatus, tuple[type[MatchEngineError], str]]] = {
+    SessionStatus.UNKNOWN_SESSION: (SessionExpiredError, f"the cluster no longer knows this session; {_OPEN_OUTCOME}"),
+    SessionStatus.EXPIRED: (
+        SessionExpiredError,
+        f"this session was idle for too long and has expired; {_OPEN_OUTCOME}",
+    ),
+    SessionStatus.EVICTED: (
+        SessionClosedError,
+        f"the cluster closed this session: its unacknowledged answers took too much memory; {_OPEN_OUTCOME}",
+    ),
+    SessionStatus.ENDED_BY_OPERATOR: (SessionClosedError, f"an operator closed this session; {_OPEN_OUTCOME}"),
+}
+
+
+def _refusal(sequence: int, status: int) -> MatchEngineError | MovedError:
+    if status in _ENDINGS:
+        kind, text = _ENDINGS[SessionStatus(status)]
+        return kind(text)
+    if status in (SessionStatus.SESSION_FULL, SessionStatus.SEQUENCE_GAP):
+        # Full: the next attempt has newer acknowledgements.  Gap: the command followed a refused one.
+        return MovedError()
+    return SessionRefusedError(f"sequence {sequence}: {status_name(status)}")
+
+
+def status_name(status: int) -> str:
+    """The name of the status, or its number if this version does not know it."""
+    return SessionStatus(status).name if status in set(SessionStatus) else str(status)
+
+
+class LoneCommand(Generic[C, T]):
+    """A command that is sent by single calls until one is answered, while no other command is pending.
+
+    ``sequence`` is its number.
+    """
+
+    def __init__(self, commands: CommandQueue[C, T]) -> None:
+        self.sequence = commands.take_sequence()
+        self._commands = commands
+        self._may_be_logged = False
+        self._is_under_way = False
+
+    def called(self) -> None:
+        """A call with the command begins; :meth:`answered` or :meth:`failed` judges it."""
+        self._is_under_way = True
+
+    def answered(self, sequence: int, status: int) -> None:
+        """Check an answer; raises MovedError if the command must be sent again, or the error that ended the session."""
+        self._is_under_way = False
+        check_status(sequence, status)
+        if sequence != self.sequence:
+            self._may_be_logged = True
+            raise MovedError
+        self._commands.acknowledged = sequence
+
+    def failed(self, failure: CallFailure) -> None:
+        """Judge a failed call; returns if the command must be sent again.
+
+        Raises RefusedError if the command was not executed, which frees its sequence.  Raises UnknownOutcomeError if
+        the session must end: an earlier attempt may be in the log, and the next command would get its answer.
+        """
+        self._is_under_way = False
+        if failure.may_retry:
+            self._may_be_logged |= not failure.is_refusal
+        elif self._may_be_logged:
+            raise UnknownOutcomeError(f"sequence {self.sequence} was refused after a failure: {failure.text}")
+        else:
+            self._commands.give_back(self.sequence)
+            raise RefusedError(failure.text)
+
+    def take_back(self) -> bool:
+        """Free the sequence when the caller stops waiting; False if a node may have the command."""
+        if self._may_be_logged or self._is_under_way:
+            return False
+        self._commands.give_back(self.sequence)
+        return True
+
+    def given_up(self) -> UnknownOutcomeError:
+        """The error that ends the session when the caller stops waiting for the command."""
+        return UnknownOutcomeError(f"sequence {self.sequence} was given up; it may still take effect")
+
+
+class Suspicion(Enum):
+    """How to treat a silent node; ``SILENT``: ask whether it still leads."""
+
+    NONE = 0
+    SILENT = 1
+    GONE = 2
+
+
+class Patience:
+    """Tells a slow node from a dead one, by the progress of its stream every ``interval_s``."""
+
+    def __init__(self, interval_s: float, progress: int) -> None:
+        self._interval_s = interval_s
+        self._progress = progress
+        self._silent_s = 0.0
+
+    def look(self, in_flight: int, progress: int) -> Suspicion:
+        """The judgement after another interval; ``progress`` counts answers and slices."""
+        if not in_flight or progress != self._progress:
+            self._progress = progress
+            self._silent_s = 0.0
+            return Suspicion.NONE
+        self._silent_s += self._interval_s
+        return Suspicion.GONE if self._silent_s >= PATIENCE_S else Suspicion.SILENT

@@ -1,0 +1,259 @@
+"""Keeps one session at the leader: finds it, opens the session and a stream, and starts again when the leader changes.
+
+It retries without a limit; only an answer of the cluster or the owner ends the session.  There is no IO and no clock,
+so the simulator runs the same code.
+
+    state       event                                              next state
+    searching   a node leads                                       opening, or conversing if there is a session
+    opening     the session is open                                conversing
+    opening     the call failed, or the id is taken                pausing
+    conversing  the stream failed, or the node is silent too long  pausing
+    conversing  another node leads                                 conversing, with that one
+    conversing  a call of its own finds that the leader has moved  pausing
+    pausing     a random time has passed                           searching
+    any         the cluster refuses the session, or it is stopped  over
+
+Each change of state begins an attempt, and callbacks of earlier attempts are ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final, Generic, TypeVar
+
+from matchengine.errors import MatchEngineError, SessionRefusedError
+from matchengine.replication.client.command_queue import (
+    CommandQueue,
+    MovedError,
+    Patience,
+    Suspicion,
+    check_status,
+    status_name,
+)
+from matchengine.replication.client.contracts import (
+    ATTEMPT_S,
+    CallFailure,
+    CommandStream,
+    Opened,
+    SessionOwner,
+    SessionWorld,
+    SliceBounds,
+)
+from matchengine.replication.client.leader_search import LeaderSearch, pause_s
+from matchengine.replication.sessions import SessionStatus
+
+C = TypeVar("C")
+T = TypeVar("T")
+
+KEEP_ALIVE_S: Final = 15.0
+
+
+class SessionDriver(Generic[C, T]):
+    """Drives one session, whose commands are in ``commands``.
+
+    ``leader`` is the address of the last known leader, ``streams`` the number of streams so far.  ``is_over`` after the
+    end of the session.
+    """
+
+    def __init__(self, addresses: Sequence[str], cluster: SessionWorld, owner: SessionOwner[T]) -> None:
+        self.commands: CommandQueue[C, T] = CommandQueue()
+        self.leader = ""
+        self.streams = 0
+        self._cluster = cluster
+        self._owner = owner
+        self._search = LeaderSearch(addresses, cluster)
+        self._stream: CommandStream | None = None
+        #: The number of the current attempt; callbacks of earlier ones are ignored.
+        self._attempt = 0
+        #: Increases when the session begins or stops, which ends the earlier keep-alives.
+        self._life = 0
+        self.is_over = False
+
+    # --- the owner's side ------------------------------------------------------------------
+
+    @property
+    def is_conversing(self) -> bool:
+        """Whether there is a stream to a leader."""
+        return self._stream is not None
+
+    @property
+    def known_addresses(self) -> tuple[str, ...]:
+        """Where it looks for the leader."""
+        return self._search.known_addresses
+
+    def begin(self) -> None:
+        """Find the leader and open the session, if it is not open yet."""
+        self.is_over = False
+        self._life += 1
+        self._keep_alive(self._life, self.commands.acknowledged)
+        self._turn()
+        self._search.begin(self._found)
+
+    def stop(self) -> None:
+        """Stop everything."""
+        self.is_over = True
+        self._life += 1
+        self._turn()
+
+    def add(self, command: C, ticket: T) -> None:
+        """Queue a command."""
+        self.commands.add(command, ticket)
+        if self._stream is not None:
+            self._stream.write()
+
+    def end(self, error: MatchEngineError) -> None:
+        """End the session with this error."""
+        self.stop()
+        self._owner.session_over(error, self.commands.give_up())
+
+    def moved_from(self, leader: str, hint: str) -> None:
+        """A single call to ``leader`` has failed; ``hint`` is the address of another leader, if the node sent it."""
+        if self._stream is not None and self.leader == leader:
+            self._look_again(hint)
+
+    # --- the stream's side -----------------------------------------------------------------
+
+    def take(
+        self, stream: CommandStream, sequence: int, status: int, response: Any, part: SliceBounds | None = None
+    ) -> None:
+        """Take a response from ``stream``."""
+        if stream is not self._stream:
+            return
+        try:
+            ticket, known, is_last = self.commands.answered(sequence, status, part)
+        except MovedError:
+            self._look_again("")
+        except MatchEngineError as error:
+            self.end(error)
+        else:
+            tell = self._owner.answered if is_last else self._owner.sliced
+            tell(ticket, response, known)
+
+    def failed(self, stream: CommandStream, failure: CallFailure) -> None:
+        """``stream`` has ended."""
+        if stream is not self._stream:
+            return
+        if failure.may_retry:
+            self._look_again(failure.hint)
+        else:
+            self.end(SessionRefusedError(failure.text))
+
+    # --- from one leader to the next -------------------------------------------------------
+
+    def _turn(self) -> int:
+        """End the current attempt; returns the number of the next one."""
+        self._attempt += 1
+        self._search.stop()
+        stream, self._stream = self._stream, None
+        if stream is not None:
+            self.commands.stream_ended()
+            stream.cancel()
+        return self._attempt
+
+    def _look_again(self, hint: str) -> None:
+        self._search.hint(hint)
+        attempt = self._turn()
+
+        def search() -> None:
+            if self._attempt == attempt:
+                self._search.begin(self._found)
+
+        self._cluster.later(pause_s(self._cluster.jitter()), search)
+
+    def _found(self, address: str) -> None:
+        self.leader = address
+        if self.commands.session_id:
+            self._owner.session_opened()
+            self._converse()
+        else:
+            self._open()
+
+    def _open(self) -> None:
+        attempt = self._turn()
+
+        def done(result: Opened | CallFailure) -> None:
+            if self._attempt == attempt:
+                self._opened(result)
+
+        self._cluster.open_session(self.leader, done)
+
+    def _opened(self, result: Opened | CallFailure) -> None:
+        if isinstance(result, CallFailure):
+            if result.may_retry:
+                self._look_again(result.hint)
+            else:
+                self.end(SessionRefusedError(f"session: {result.text}"))
+        elif result.status == SessionStatus.ID_TAKEN:
+            self._look_again("")
+        elif result.status != SessionStatus.OK:
+            self.end(SessionRefusedError(f"session: {result.detail or status_name(result.status)}"))
+        else:
+            self.commands.session_id = result.session_id
+            self._owner.session_opened()
+            self._converse()
+
+    def _converse(self) -> None:
+        attempt = self._turn()
+        self.streams += 1
+        self._stream = self._owner.open_stream(self.leader)
+        self._stream.write()
+        self._watch(attempt, Patience(ATTEMPT_S, self.commands.progress))
+
+    # --- silence ---------------------------------------------------------------------------
+
+    def _watch(self, attempt: int, patience: Patience) -> None:
+        """Leave a silent node that owes answers: at once if it no longer leads, otherwise after more time."""
+
+        def look() -> None:
+            if self._attempt != attempt:
+                return
+            suspicion = patience.look(self.commands.in_flight, self.commands.progress)
+            if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self._search.is_on):
+                self._look_again("")
+                return
+            if suspicion is Suspicion.SILENT:
+                self._search.begin(self._found_meanwhile)
+            else:
+                self._search.stop()
+            self._cluster.later(ATTEMPT_S, look)
+
+        self._cluster.later(ATTEMPT_S, look)
+
+    def _found_meanwhile(self, address: str) -> None:
+        if address != self.leader:
+            self._found(address)
+
+    # --- keeping the session ---------------------------------------------------------------
+
+    def _keep_alive(self, life: int, acknowledged: int) -> None:
+        """Send a keep-alive whenever there was no answer for some time."""
+
+        def look() -> None:
+            if self._life != life:
+                return
+            if self.commands.acknowledged == acknowledged and self._stream is not None:
+                self._tell_alive()
+            self._keep_alive(life, self.commands.acknowledged)
+
+        self._cluster.later(KEEP_ALIVE_S, look)
+
+    def _tell_alive(self) -> None:
+        attempt = self._attempt
+
+        def done(result: int | CallFailure) -> None:
+            if self._attempt == attempt:
+                self._told_alive(result)
+
+        self._cluster.keep_alive(self.leader, self.commands.session_id, done)
+
+    def _told_alive(self, result: int | CallFailure) -> None:
+        if isinstance(result, CallFailure):
+            # With waiting commands, their own timeout decides.  Without any, only this call shows that the node no
+            # longer leads, and the session would expire at the new leader.
+            if result.may_retry and not self.commands:
+                self._look_again(result.hint)
+            return
+        try:
+            check_status(0, result)
+        except MatchEngineError as error:
+            self.end(error)

@@ -1,0 +1,146 @@
+"""Makes a node a voter: it joins without a vote, and gets one when it has caught up.
+
+A voter that has an empty log counts for the majority and cannot help to form it.  With one of three nodes down, nothing
+would be committed until a fourth one has caught up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from typing import Final
+
+import grpc
+
+from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.member_status import go_duration_ms
+from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+
+#: A node is given up if no leader has reached it for so long.  A snapshot may take longer: heartbeats go on beside it.
+PATIENCE_S: Final = 15.0
+#: In each round the node has to reach the last committed entry of its start.  After a short one it misses only what was
+#: committed in that time.
+SHORT_ROUND_S: Final = 1.0
+#: More rounds would not help a node that is slower than the cluster's clients (thesis, section 4.2.1).
+MOST_ROUNDS: Final = 10
+_PAUSE_S: Final = 0.05
+_TELL_S: Final = 1.0
+_VOTER: Final = GetConfigurationResponse.Server.VOTER
+
+
+class Joining:
+    """Adds the node ``server_id`` at ``address``; ``tell`` gets lines about its progress."""
+
+    def __init__(
+        self, admin: Admin, leader: str, server_id: str, address: str, tell: Callable[[str], object] = lambda _: None
+    ) -> None:
+        self._admin = admin
+        self._leader = leader
+        self._id = server_id
+        self._address = address
+        self._tell = tell
+        self._clock = asyncio.get_running_loop().time
+        self._told = ("", self._clock())
+        self._members: dict[str, GetConfigurationResponse.Server] = {}
+
+    async def join(self) -> int:
+        """Returns the index of the configuration in which the node votes.
+
+        If it does not get that far, or this call is cancelled, a node that was not a member is removed again.  Raises
+        RefusedError with the reason.
+        """
+        self._members = {server.id: server for server in (await self._admin.configuration(self._leader)).servers}
+        known = self._members.get(self._id)
+        # Whether it may be a member only because of this call.
+        is_added = known is None
+        try:
+            if known is None or known.suffrage != _VOTER:
+                try:
+                    await self._admin.add_nonvoter(self._leader, self._id, self._address)
+                except RefusedError:
+                    is_added = False
+                    raise
+                await self._catch_up()
+            return await self._admin.add_voter(self._leader, self._id, self._address)
+        except BaseException:
+            if is_added:
+                await self._withdraw()
+            raise
+
+    async def _catch_up(self) -> None:
+        for _ in range(MOST_ROUNDS):
+            target, began = await self._committed(), self._clock()
+            await self._reach(target)
+            if self._clock() - began < SHORT_ROUND_S:
+                return
+        raise RefusedError(f"{self._id} does not catch up: it executes entries more slowly than clients add them")
+
+    async def _reach(self, target: int) -> None:
+        """Wait until the node has executed the entry ``target``."""
+        heard = self._clock()
+        while True:
+            stats = await self._stats(self._address)
+            applied = int(stats.get("applied_index", "0"))
+            if applied >= target:
+                return
+            silence_ms = go_duration_ms(stats.get("last_contact", ""))
+            if silence_ms is not None and silence_ms < PATIENCE_S * 1000:
+                heard = self._clock()
+            elif self._clock() - heard >= PATIENCE_S:
+                raise RefusedError(self._trouble(does_answer=bool(stats)))
+            self._report(f"{self._id} has executed {applied:,} of {target:,} entries")
+            await asyncio.sleep(_PAUSE_S)
+
+    def _trouble(self, *, does_answer: bool) -> str:
+        if not does_answer:
+            return f"{self._id} does not answer at {self._address} any more"
+        return f"{self._id} hears nothing from the leader at {self._leader}, which has to reach it at {self._address}"
+
+    async def _committed(self) -> int:
+        """The last committed entry; finds the new leader if there was an election."""
+        deadline = self._clock() + PATIENCE_S
+        while self._clock() < deadline:
+            # The leader may run at another address than the members know.
+            addresses = list({self._leader, *(server.address for server in self._members.values())})
+            found = await asyncio.gather(*map(self._stats, addresses))
+            leading = [
+                (int(stats["term"]), address, int(stats["commit_index"]))
+                for address, stats in zip(addresses, found, strict=True)
+                if stats.get("state") == "Leader" and await self._has_node(address)
+            ]
+            if leading:
+                _, self._leader, committed = max(leading)
+                return committed
+            await asyncio.sleep(_PAUSE_S)
+        raise MatchEngineError(f"the cluster has had no leader for {PATIENCE_S:.0f} s")
+
+    async def _has_node(self, leader: str) -> bool:
+        """Whether the new node is one of this leader's members, which tells it from the leader of another cluster."""
+        try:
+            servers = (await self._admin.configuration(leader)).servers
+        except grpc.aio.AioRpcError:
+            return False
+        return any((server.id, server.address) == (self._id, self._address) for server in servers)
+
+    async def _stats(self, address: str) -> Mapping[str, str]:
+        """What the node says about itself, on both engines and on HashiCorp Raft; empty if it does not answer."""
+        try:
+            return await self._admin.stats(address)
+        except grpc.aio.AioRpcError:
+            return {}
+
+    async def _withdraw(self) -> None:
+        try:
+            await self._admin.remove_server(self._leader, self._id)
+        except (grpc.aio.AioRpcError, MatchEngineError):
+            self._tell(f"{self._id} may still be a member; `matchengine member remove {self._id}` removes it")
+        else:
+            self._tell(f"{self._id} was removed again")
+
+    def _report(self, line: str) -> None:
+        """Tell a new line, but not more than one in a second."""
+        before, at = self._told
+        if line != before and self._clock() - at >= _TELL_S:
+            self._told = (line, self._clock())
+            self._tell(line)

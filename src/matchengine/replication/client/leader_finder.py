@@ -1,0 +1,155 @@
+"""Finds the leader among some addresses, and reads from any node."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeVar
+
+import grpc
+
+from matchengine.errors import NoLeaderError
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.cluster_check import learn_cluster, notice_upgrade, require_cluster, status_at
+from matchengine.replication.client.grpc_calls import Calls, is_silence, may_retry, refusal
+from matchengine.replication.client.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.waiting import waiting
+from matchengine.replication.config import check_address
+from matchengine.replication.contracts.failures import FailureReason, read_reason
+
+T = TypeVar("T")
+
+#: How users of github.com/Jille/grpc-multi-resolver write a list of addresses.
+MULTI: Final = "multi:///"
+#: Of gRPC's own ways to write one address, those that mean just that address.
+_SCHEMES: Final = (MULTI, "dns:///", "passthrough:///")
+
+
+def parse_addresses(addresses: str | Sequence[str]) -> tuple[str, ...]:
+    """``"host:port,host:port"``, with or without ``multi:///`` before it, or a sequence; without repetitions.
+
+    ``dns:///`` and ``passthrough:///``, which other gRPC programs take, may stand there as well.
+
+    Raises ValueError when there is none, or one of another form.
+    """
+    given = _without_scheme(addresses).split(",") if isinstance(addresses, str) else addresses
+    cleaned = tuple(dict.fromkeys(address.strip() for address in given if address.strip()))
+    if not cleaned:
+        raise ValueError("addresses: the list is empty; a client needs at least one host:port")
+    for address in cleaned:
+        check_address("addresses", address)
+    return cleaned
+
+
+def _without_scheme(target: str) -> str:
+    scheme = next((scheme for scheme in _SCHEMES if target.startswith(scheme)), "")
+    return target.removeprefix(scheme)
+
+
+async def pause() -> None:
+    """A short pause between attempts, with jitter so that clients do not retry at the same time."""
+    await asyncio.sleep(pause_s(random.random()))
+
+
+class LeaderFinder:
+    """Finds the leader of a cluster; one correct address is enough."""
+
+    def __init__(self, addresses: Sequence[str], channels: Channels) -> None:
+        self.addresses = tuple(addresses)
+        self._channels = channels
+        self._hints: dict[str, None] = {}
+
+    async def find(self, timeout_s: float) -> str:
+        """The address of a node that leads now; raises NoLeaderError after ``timeout_s``."""
+        found: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        calls = Calls(
+            self._channels,
+            lambda: search.known_addresses,
+            lambda error: None if found.done() else found.set_exception(error),
+        )
+        search: LeaderSearch = LeaderSearch(self.addresses, calls, self._hints)
+        search.begin(lambda address: None if found.done() else found.set_result(address))
+        try:
+            async with asyncio.timeout(timeout_s):
+                leader = await found
+        except TimeoutError:
+            raise await no_leader(self.addresses, self._channels, timeout_s) from None
+        finally:
+            search.stop()
+            calls.cancel()
+        await learn_cluster([*self.addresses, leader], self._channels)
+        return leader
+
+
+async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
+    """The error for a search that found none, with what each node says about itself when asked once more."""
+    found = await asyncio.gather(*(_describe(address, channels) for address in addresses))
+    return NoLeaderError(
+        f"no leader was found through {', '.join(addresses)} within {timeout_s:g} s: {'; '.join(found)}"
+    )
+
+
+async def _describe(address: str, channels: Channels) -> str:
+    status = await status_at(address, channels)
+    if status is None:
+        return await _explain_silence(address, channels)
+    if not status.last_index:
+        return f"{address} belongs to no cluster yet; bootstrap it, or add it to a cluster"
+    if channels.cluster.id not in ("", status.cluster_id):
+        return f"{address} does not belong to cluster {channels.cluster.id}"
+    return f"{address} is a {status.role} and knows {status.leader_address or 'no leader'}"
+
+
+async def _explain_silence(address: str, channels: Channels) -> str:
+    return await channels.explain_silence(address) or f"{address} does not answer"
+
+
+async def no_answer(addresses: Sequence[str], channels: Channels) -> str:
+    """Says that none of the nodes answers, with the reason where TLS is one."""
+    return "; ".join(await asyncio.gather(*(_explain_silence(address, channels) for address in addresses)))
+
+
+async def read_any(
+    addresses: Sequence[str],
+    channels: Channels,
+    call: Callable[[grpc.aio.Channel], Awaitable[T]],
+    timeout_s: float,
+) -> T:
+    """The first successful result of ``call``, which is tried on one node after the other for ``timeout_s``.
+
+    RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError at the deadline.
+    WrongClusterError if the nodes are not of the client's cluster.
+    """
+    clock = asyncio.get_running_loop().time
+    deadline, attempt, told = clock() + timeout_s, 0, ""
+    with waiting(addresses, channels.cluster):
+        while True:
+            address = addresses[attempt % len(addresses)]
+            attempt += 1
+            try:
+                result = await call(channels.get(address))
+            except grpc.aio.AioRpcError as error:
+                await require_temporary(error, addresses, channels)
+                # An error that a running node reports says more than that another node is down.
+                told = told if is_silence(error) else str(error.details())
+                if clock() >= deadline:
+                    why = told or await no_answer(addresses, channels)
+                    raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
+            else:
+                if not channels.cluster.has_answered:
+                    await learn_cluster(addresses, channels)
+                await notice_upgrade(address, addresses, channels)
+                return result
+            if attempt % len(addresses) == 0:
+                await pause()
+
+
+async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str], channels: Channels) -> None:
+    """Return if a read that has failed may be tried at another node; otherwise RefusedError or WrongClusterError."""
+    if not may_retry(error):
+        if not channels.cluster.has_answered:
+            await learn_cluster(addresses, channels)  # another cluster refuses what the right one would answer
+        raise refusal(error) from error
+    if read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER:
+        await require_cluster(addresses, channels)

@@ -1,0 +1,330 @@
+"""The status of all nodes of a cluster, also on HashiCorp Raft, and whether their states agree."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from enum import StrEnum
+from typing import Final
+
+import grpc
+import msgspec
+
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.cluster_check import cluster_of
+from matchengine.replication.client.server_role import MemberRole, role_in, role_of
+from matchengine.replication.contracts.levels import Levels
+from matchengine.v1.cluster_pb2 import StatusResponse
+from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+
+#: Time limit for a status with the hash of the state, in seconds.
+_HASH_S: Final = 10.0
+_PAUSE_S: Final = 0.1
+_GO_UNITS_MS: Final = {"h": 3_600_000.0, "m": 60_000.0, "s": 1000.0, "ms": 1.0, "us": 1e-3, "\u00b5s": 1e-3, "ns": 1e-6}
+_GO_PART: Final = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(ns|us|\u00b5s|ms|h|m|s)")
+_GO_DURATION: Final = re.compile(rf"(?:{_GO_PART.pattern})+")
+
+
+class MemberSuffrage(StrEnum):
+    """A server's part in the leader's configuration."""
+
+    UNKNOWN = "unknown"
+    VOTER = "voter"
+    NONVOTER = "nonvoter"
+    #: Not a member.
+    NONE = "none"
+
+
+class MemberStatus(msgspec.Struct, frozen=True):
+    """One node; ``state_hash`` (hexadecimal) belongs to ``applied_index`` and is ``"-"`` if there is none.
+
+    ``fsync_us`` and ``resident_bytes`` are 0 if the node does not report them.  ``last_contact_ms`` is the time since
+    the last message from a leader, None without any.
+    ``suffrage`` is that of the leader's configuration, ``lag`` the number of committed entries that the node has not
+    applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest of its program;
+    they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or empty.
+    ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
+    ``clock_offset_ms`` is how far its clock is ahead of the cluster's time, None if it does not say.  Its certificate
+    and the authority end at ``certificate_ends_at`` and ``authority_ends_at``, in seconds since the epoch, or 0.
+    """
+
+    address: str
+    id: str = ""
+    role: MemberRole = MemberRole.NO_ANSWER
+    term: int = 0
+    last_index: int = 0
+    commit_index: int = 0
+    applied_index: int = 0
+    snapshot_index: int = 0
+    last_contact_ms: float | None = None
+    state_hash: str = "-"
+    fsync_us: float = 0.0
+    resident_bytes: int = 0
+    level: str = ""
+    newest_level: str = ""
+    suffrage: MemberSuffrage = MemberSuffrage.UNKNOWN
+    lag: int | None = None
+    order_entry: str = ""
+    cluster_id: str | None = None
+    clock_offset_ms: float | None = None
+    certificate_ends_at: int = 0
+    authority_ends_at: int = 0
+
+    @property
+    def answers(self) -> bool:
+        """Whether the node answered at all; one of another cluster does not count."""
+        return self.role not in (MemberRole.NO_ANSWER, MemberRole.OTHER_CLUSTER)
+
+    @property
+    def has_hash(self) -> bool:
+        """Whether the node has reported the hash of its state."""
+        return self.state_hash != "-"
+
+
+class ClusterStatus:
+    """The last status of each node, and all state hashes that were reported so far."""
+
+    def __init__(self) -> None:
+        self.nodes: list[MemberStatus] = []
+        self._hashes: dict[int, dict[str, str]] = {}
+
+    def note(self, nodes: Sequence[MemberStatus]) -> None:
+        """Add the results of another round."""
+        self.nodes = list(nodes)
+        for node in nodes:
+            if node.has_hash:
+                self._hashes.setdefault(node.applied_index, {})[node.address] = node.state_hash
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster; empty if it has none."""
+        return next((node.cluster_id for node in self.nodes if node.answers and node.cluster_id), "")
+
+    @property
+    def strangers(self) -> list[MemberStatus]:
+        """The addresses that answer for other clusters."""
+        return [node for node in self.nodes if node.role is MemberRole.OTHER_CLUSTER]
+
+    @property
+    def leader(self) -> MemberStatus | None:
+        """The leader; if two nodes report to be it, the one with the higher term."""
+        leaders = (node for node in self.nodes if node.role is MemberRole.LEADER)
+        return max(leaders, key=lambda node: node.term, default=None)
+
+    @property
+    def hashing(self) -> set[str]:
+        """Addresses of the nodes that reported a hash in the last round, without removed ones, which stay behind."""
+        return {node.address for node in self.nodes if node.has_hash and node.suffrage is not MemberSuffrage.NONE}
+
+    @property
+    def differing_index(self) -> int:
+        """An index at which two nodes' states differed, or 0."""
+        differing = (index for index, seen in self._hashes.items() if len(set(seen.values())) > 1)
+        return min(differing, default=0)
+
+    @property
+    def common_index(self) -> int:
+        """The highest index for which all these nodes have reported a hash, or 0."""
+        wanted = self.hashing
+        return max((index for index, seen in self._hashes.items() if wanted <= seen.keys()), default=0)
+
+    def hash_at(self, address: str, index: int) -> str:
+        """The hash that a node has reported for an index, or ``""``."""
+        return self._hashes.get(index, {}).get(address, "")
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether another round cannot add anything about the hashes."""
+        return len(self.hashing) < 2 or self.common_index > 0 or self.differing_index > 0
+
+    def place(self, configuration: GetConfigurationResponse) -> None:
+        """Set the suffrage of all nodes by the leader's ``configuration``, and how far they are behind the leader."""
+        leader = self.leader
+        if leader is None:
+            return
+        suffrages = {server.id: _suffrage(server) for server in configuration.servers}
+        self.nodes = [
+            msgspec.structs.replace(
+                node,
+                suffrage=suffrages.get(node.id, MemberSuffrage.NONE),
+                lag=max(0, leader.commit_index - node.applied_index) if node.answers else None,
+            )
+            for node in self.nodes
+        ]
+
+    @property
+    def voters(self) -> list[MemberStatus]:
+        """The voters in the leader's configuration; none without a leader."""
+        return [node for node in self.nodes if node.suffrage is MemberSuffrage.VOTER]
+
+    @property
+    def quorum(self) -> int:
+        """The number of voters that must run; 0 without a leader."""
+        return len(self.voters) // 2 + 1 if self.voters else 0
+
+    @property
+    def may_fail(self) -> int:
+        """The number of voters that may still fail without stopping the cluster."""
+        return max(0, sum(node.answers for node in self.voters) - self.quorum)
+
+
+def _suffrage(server: GetConfigurationResponse.Server) -> MemberSuffrage:
+    return MemberSuffrage.VOTER if server.suffrage == GetConfigurationResponse.Server.VOTER else MemberSuffrage.NONVOTER
+
+
+async def look(admin: Admin, addresses: Sequence[str], patience_s: float, *, with_hashes: bool = True) -> ClusterStatus:
+    """Ask the named nodes and all other members for their status.
+
+    Repeats this for about ``patience_s``, until all hashes are known for a common index.  Without ``with_hashes`` it
+    does not ask for hashes, which take the nodes some time.
+    """
+    ids = await known_members(admin, addresses)
+    everyone = [*dict.fromkeys((*addresses, *ids))]
+    found = ClusterStatus()
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + patience_s
+    while True:
+        asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
+        found.note(_of_one_cluster(_each_once(await asyncio.gather(*asked)), ids))
+        members = await _place(admin, found)
+        if found.is_settled or clock() >= deadline:
+            if members.keys() <= set(everyone):
+                return found
+            # The node that named the others does not know the latest ones, because it was removed, for example.
+            ids |= members
+            everyone = [*dict.fromkeys((*everyone, *members))]
+        else:
+            await asyncio.sleep(_PAUSE_S)
+
+
+def _each_once(answers: Iterable[tuple[MemberStatus, str]]) -> list[MemberStatus]:
+    """One status of each node, given with the address that the node has among the members.
+
+    It may be reached at another one, as from outside of a container, and perhaps only there.
+    """
+    found: dict[str, MemberStatus] = {}
+    for node, own_address in answers:
+        if own_address not in found or not found[own_address].answers:
+            found[own_address] = node
+    return list(found.values())
+
+
+def _of_one_cluster(nodes: Sequence[MemberStatus], ids: Mapping[str, str]) -> list[MemberStatus]:
+    """The nodes as the cluster of the first one sees them; ``ids`` has those of its members, by address."""
+    own = next((node.cluster_id for node in nodes if node.cluster_id is not None), None)
+    answering = {node.id for node in nodes if node.answers and node.cluster_id in (own, None)}
+    seen = []
+    for node in nodes:
+        # A member that has moved answers at another address, and counts only there.
+        member = ids.get(node.address, "")
+        has_moved = bool(member) and member in answering
+        if node.cluster_id not in (own, None):
+            absent = "" if has_moved else member
+            seen.append(MemberStatus(node.address, absent, MemberRole.OTHER_CLUSTER, cluster_id=node.cluster_id))
+        elif node.answers or not has_moved:
+            seen.append(node)
+    return seen
+
+
+async def _place(admin: Admin, found: ClusterStatus) -> dict[str, str]:
+    """Set the nodes' suffrages; returns address and id of all members that the leader knows."""
+    if found.leader is not None:
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            configuration = await admin.configuration(found.leader.address)
+            found.place(configuration)
+            return _by_address(configuration)
+    return {}
+
+
+def _by_address(configuration: GetConfigurationResponse) -> dict[str, str]:
+    return {server.address: server.id for server in configuration.servers}
+
+
+async def known_members(admin: Admin, addresses: Sequence[str]) -> dict[str, str]:
+    """Address and id of all members, from the first node that answers."""
+    for address in addresses:
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            configuration = await admin.configuration(address)
+            if configuration.servers:
+                return _by_address(configuration)
+    return {}
+
+
+async def _standing(admin: Admin, address: str, known_id: str, *, with_hash: bool) -> tuple[MemberStatus, str]:
+    """The status, and the node's own address as far as it is known."""
+    try:
+        status = await admin.status(address)
+    except grpc.aio.AioRpcError as error:
+        if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+            return MemberStatus(address, known_id), address
+        return await _foreign(admin, address, known_id), address
+    if with_hash:
+        with contextlib.suppress(grpc.aio.AioRpcError):  # no hash: the state is being replaced or has none
+            status = await admin.status(address, state_hash=True, timeout_s=_HASH_S)
+    return _of_status(address, status), status.address or address
+
+
+def _of_status(address: str, status: StatusResponse) -> MemberStatus:
+    return MemberStatus(
+        address,
+        status.id,
+        role_of(status),
+        status.term,
+        status.last_index,
+        status.commit_index,
+        status.applied_index,
+        status.snapshot_index,
+        status.last_contact_ms if status.HasField("last_contact_ms") else None,
+        status.state_hash.hex() or "-",
+        status.fsync_us,
+        status.resident_bytes,
+        _levels(status, "active_levels"),
+        _levels(status, "newest_levels"),
+        order_entry=status.order_entry,
+        cluster_id=cluster_of(status),
+        clock_offset_ms=status.clock_offset_ms if status.HasField("clock_offset_ms") else None,
+        certificate_ends_at=status.certificate_ends_at,
+        authority_ends_at=status.authority_ends_at,
+    )
+
+
+def _levels(status: StatusResponse, field: str) -> str:
+    """The levels as text; empty if the node reports none."""
+    if not status.HasField(field):
+        return ""
+    levels = getattr(status, field)
+    return str(Levels(levels.library, levels.machine))
+
+
+async def _foreign(admin: Admin, address: str, known_id: str) -> MemberStatus:
+    try:
+        stats = await admin.stats(address)
+    except grpc.aio.AioRpcError:
+        return MemberStatus(address, known_id)
+    return MemberStatus(
+        address,
+        known_id,
+        role_in(stats.get("state", "").lower()),
+        _number(stats, "term"),
+        _number(stats, "last_log_index"),
+        _number(stats, "commit_index"),
+        _number(stats, "applied_index"),
+        _number(stats, "last_snapshot_index"),
+        go_duration_ms(stats.get("last_contact", "")),
+    )
+
+
+def go_duration_ms(text: str) -> float | None:
+    """Milliseconds of a duration as Go prints it (``1m2.5s``, ``33.1ms``, ``0``); None for any other text."""
+    if text in ("0", "0s"):
+        return 0.0
+    if not _GO_DURATION.fullmatch(text):
+        return None
+    return sum(float(number) * _GO_UNITS_MS[unit] for number, unit in _GO_PART.findall(text))
+
+
+def _number(stats: Mapping[str, str], key: str) -> int:
+    text = stats.get(key, "")
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= 20 else 0

@@ -1,0 +1,536 @@
+"""A pipelined session, which has each command executed exactly once and in order, also when the leader changes.
+
+Commands wait in a queue in the order of their sequences and are written to a stream to the leader.  Answers arrive in
+the same order and remove them.  After the stream has broken, the remaining commands are sent to the next leader, with
+the same sequences.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from types import TracebackType
+from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar
+
+import grpc
+
+from matchengine.errors import (
+    MatchEngineError,
+    NoLeaderError,
+    RefusedError,
+    StoppedError,
+    UnknownOutcomeError,
+    WrongClusterError,
+)
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.cluster_check import learn_cluster
+from matchengine.replication.client.command_queue import LoneCommand, MovedError
+from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
+from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
+from matchengine.replication.client.leader_finder import no_leader, parse_addresses
+from matchengine.replication.client.waiting import waiting
+from matchengine.replication.transport.bundles import BundledStream, BundleError
+from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.machine_pb2_grpc import SessionsStub
+
+C = TypeVar("C")
+A = TypeVar("A")
+C_contra = TypeVar("C_contra", contravariant=True)
+R = TypeVar("R", bound="ClientAnswer")
+A_co = TypeVar("A_co", covariant=True)
+
+#: Opens the stream of a session to the node at an address.
+NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
+
+TIMEOUT_S: Final = 10.0
+#: As many requests as a node reads ahead on a stream.  With half as many, large batches leave it idle at times.
+WINDOW: Final = 64
+
+
+class ClientAnswer(Protocol):
+    """The common fields of all answers on a session's stream."""
+
+    sequence: int
+    status: pb.SessionStatus
+
+
+class Wire(Protocol[C_contra, A_co]):
+    """The messages of one service for commands and answers."""
+
+    def open(self, channel: grpc.aio.Channel) -> Any:
+        """Open a bidirectional stream."""
+        ...
+
+    def request(self, session_id: int, sequence: int, acknowledged: int, command: C_contra, position: int) -> Any:
+        """The request with one command; the answer will begin at ``position``."""
+        ...
+
+    def size(self, response: Any) -> int:
+        """The size of the response's part of the answer, in the units of positions."""
+        ...
+
+    def rest(self, response: Any, known: int) -> Any:
+        """The response without its first ``known`` units."""
+        ...
+
+    def answer(self, response: Any) -> A_co:
+        """The result for the caller, from a single response."""
+        ...
+
+    def assembly(self) -> Assembly[A_co]:
+        """A new object that joins the slices of an answer."""
+        ...
+
+
+class Assembly(Protocol[A_co]):
+    """Joins the responses to one command."""
+
+    def add(self, response: Any) -> None:
+        """Add the next response."""
+        ...
+
+    def whole(self) -> A_co:
+        """The result for the caller, from all responses."""
+        ...
+
+
+class _Ticket(Generic[A]):
+    """A caller that waits for an answer.  ``heard`` gets each response; with ``keeps`` they are also joined."""
+
+    __slots__ = ("assembly", "future", "heard", "keeps")
+
+    def __init__(self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool) -> None:
+        self.future = future
+        self.heard = heard
+        self.keeps = keeps
+        self.assembly: Assembly[A] | None = None
+
+
+class ClientSession(Generic[C, A]):
+    """One session of a cluster; ``window`` commands may be unanswered.
+
+    ``watch``, if set, is called after every command written and every answer received.  ``new_stream`` opens a stream
+    to the node at an address; by default over gRPC.
+    """
+
+    def __init__(
+        self,
+        wire: Wire[C, A],
+        addresses: Sequence[str],
+        channels: Channels,
+        *,
+        name: str,
+        window: int,
+        new_stream: NewStream | None = None,
+    ) -> None:
+        if not 1 <= window <= 512:
+            raise ValueError(f"window: {window} is not from 1 to 512")
+        self.watch: Callable[[], None] | None = None
+        #: Why the last stream could not be opened, if that takes time.
+        self.stream_failure = ""
+        self.wire = wire
+        self._new_stream = new_stream or _Stream
+        self._calls = SessionCalls(channels, lambda: self.driver.known_addresses, self._end, name)
+        self.driver: SessionDriver[C, _Ticket[A]] = SessionDriver(addresses, self._calls, self)
+        self._addresses = addresses
+        self._room = asyncio.Semaphore(window)
+        self._window = window
+        #: Held by the one that takes the whole window: two that take it bit by bit would wait for each other.
+        self._takes_all = asyncio.Lock()
+        self._failure: MatchEngineError | None = None
+        #: Held by the one that opens it: another one, who asks meanwhile, would begin anew.
+        self._opening = asyncio.Lock()
+        self._opened: asyncio.Future[None] | None = None
+        #: The event loop in which it was opened.
+        self._loop: asyncio.AbstractEventLoop | None = None
+        #: Set while there is a leader to send to, and when there will be none any more.
+        self._has_leader = asyncio.Event()
+
+    # --- the user's side -------------------------------------------------------------------
+
+    @property
+    def leader(self) -> str:
+        """The address of the leader that was found last, or ``""``."""
+        return self.driver.leader
+
+    @property
+    def streams(self) -> int:
+        """How many streams there have been."""
+        return self.driver.streams
+
+    @property
+    def in_flight(self) -> int:
+        """Commands on the wire that have no answer yet."""
+        return self.driver.commands.in_flight
+
+    @property
+    def acknowledged(self) -> int:
+        """The sequence of the last command whose answer is here."""
+        return self.driver.commands.acknowledged
+
+    @property
+    def session_id(self) -> int:
+        """The id that the cluster gave, or 0 before the session is open."""
+        return self.driver.commands.session_id
+
+    async def open(self, timeout_s: float) -> None:
+        """Find the leader and open the session, if it is not open yet.
+
+        Raises NoLeaderError, SessionRefusedError or WrongClusterError.
+        """
+        if self._loop is not None:
+            self.require_open()
+        async with self._opening:
+            await self._open(timeout_s)
+
+    async def _open(self, timeout_s: float) -> None:
+        if self.session_id and self._failure is not None:
+            raise self._failure
+        if self.session_id and not self.driver.is_over:
+            return
+        self._failure = None
+        self._loop = asyncio.get_running_loop()
+        self._opened = self._loop.create_future()
+        self.driver.begin()
+        try:
+            with waiting(self._addresses, self._calls.channels.cluster):
+                async with asyncio.timeout(timeout_s):
+                    await self._opened
+                await learn_cluster([*self._addresses, self.leader], self._calls.channels)
+        except WrongClusterError as error:
+            self._end(error)
+            await self.close()
+            raise
+        except TimeoutError:
+            self._stop()
+            if self.session_id:
+                text = f"no stream to the leader at {self.leader} within {timeout_s:g} s: {self.stream_failure}"
+                raise NoLeaderError(text) from None
+            raise await no_leader(self._addresses, self._calls.channels, timeout_s) from None
+        except BaseException:
+            self._stop()
+            raise
+
+    def require_open(self) -> None:
+        """Raise RefusedError for a client that was never opened, or that belongs to another event loop."""
+        if self._loop is None:
+            raise RefusedError("the client is not open; use it with `async with`, or await its open() first")
+        if self._loop is not asyncio.get_running_loop():
+            raise RefusedError("the client was opened in another event loop; make a new one in each asyncio.run()")
+
+    async def submit(
+        self, command: C, heard: Callable[[Any], None] | None = None, *, keeps: bool = True
+    ) -> asyncio.Future[A]:
+        """Queue one command, after waiting for room in the window; the future gets its answer.
+
+        ``heard``, if given, is called with every response, of which an answer in slices has many.  Unless the session
+        ``keeps`` them, the future gets the last one only.
+        """
+        self.require_open()
+        await self._room.acquire()
+        if self._failure is not None:
+            self._room.release()
+            raise self._failure
+        future: asyncio.Future[A] = asyncio.get_running_loop().create_future()
+        self.driver.add(command, _Ticket(future, heard, keeps=keeps))
+        return future
+
+    async def alone(self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]]) -> R:
+        """Send one command by a call of its own, while nothing else is under way.
+
+        ``call(channel, session id, sequence, acknowledged)`` is repeated until it is answered.  Giving up before that
+        ends the session if a node may have the command: the sequence's outcome is unknown, so none may follow it.
+        """
+        self.require_open()
+        async with self._whole_window():
+            if self._failure is not None:
+                raise self._failure
+            lone = LoneCommand(self.driver.commands)
+            try:
+                return await self._until_answered(lone, call)
+            except RefusedError:
+                raise
+            except MatchEngineError as error:
+                self.driver.end(error)
+                raise
+            except BaseException:
+                if not lone.take_back():
+                    self.driver.end(lone.given_up())
+                raise
+
+    async def _until_answered(
+        self,
+        lone: LoneCommand[C, _Ticket[A]],
+        call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]],
+    ) -> R:
+        while True:
+            await self._has_leader.wait()
+            if self._failure is not None:
+                raise self._failure
+            leader = self.leader
+            lone.called()
+            try:
+                response = await call(
+                    self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged
+                )
+                lone.answered(response.sequence, response.status)
+            except MovedError:
+                self.driver.moved_from(leader, "")
+            except grpc.aio.AioRpcError as error:
+                failed = failure(error)
+                lone.failed(failed)
+                self.driver.moved_from(leader, failed.hint)
+            else:
+                return response
+
+    async def close(self) -> None:
+        """End the session at the cluster, if that is quickly done; commands under way fail with StoppedError."""
+        if not self.session_id:
+            return
+        self.driver.end(StoppedError("the client was closed"))
+        await self._calls.close()
+        stub = SessionsStub(self._calls.channels.get(self.leader))
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            await stub.Close(pb.CloseSessionRequest(session_id=self.session_id), timeout=ATTEMPT_S)
+
+    # --- SessionOwner ----------------------------------------------------------------------
+
+    def open_stream(self, address: str) -> CommandStream:
+        """A stream to the node; its answers go to the driver."""
+        return self._new_stream(self, self._calls, address)
+
+    def session_opened(self) -> None:
+        """The session has its id.  :meth:`open` returns when there is a stream as well."""
+
+    def session_over(self, error: MatchEngineError, tickets: list[_Ticket[A]]) -> None:
+        """The session has ended; these commands have no answer."""
+        self._failure = error
+        if self._opened is not None and not self._opened.done():
+            self._opened.set_exception(error)
+        for ticket in tickets:
+            if not ticket.future.done():
+                ticket.future.set_exception(error)
+            self._room.release()
+        self._has_leader.set()
+
+    def sliced(self, ticket: _Ticket[A], response: Any, known: int) -> None:
+        """Take a slice of an answer, but not the last."""
+        if ticket.future.done():
+            return
+        if known:
+            response = self.wire.rest(response, known)
+        if ticket.keeps:
+            if ticket.assembly is None:
+                ticket.assembly = self.wire.assembly()
+            ticket.assembly.add(response)
+        if ticket.heard is not None:
+            ticket.heard(response)
+
+    def answered(self, ticket: _Ticket[A], response: Any, known: int) -> None:
+        """Take an answer, or its last slice, and complete the command."""
+        self._room.release()
+        if ticket.future.done():
+            return
+        if known:
+            response = self.wire.rest(response, known)
+        if ticket.heard is not None:
+            ticket.heard(response)
+        if ticket.assembly is None:
+            ticket.future.set_result(self.wire.answer(response))
+        else:
+            ticket.assembly.add(response)
+            ticket.future.set_result(ticket.assembly.whole())
+
+    def conversing(self, *, on: bool) -> None:
+        """A stream has begun or ended."""
+        if on:
+            self._has_leader.set()
+            if self._opened is not None and not self._opened.done():
+                self._opened.set_result(None)
+        else:
+            self._has_leader.clear()
+
+    def _end(self, error: MatchEngineError) -> None:
+        if not self.driver.is_over:
+            self.driver.end(error)
+
+    def _stop(self) -> None:
+        self.driver.stop()
+        self._calls.cancel()
+
+    @contextlib.asynccontextmanager
+    async def _whole_window(self) -> AsyncIterator[None]:
+        async with self._takes_all:
+            taken = 0
+            try:
+                while taken < self._window:
+                    await self._room.acquire()
+                    taken += 1
+                yield
+            finally:
+                for _ in range(taken):
+                    self._room.release()
+
+
+class _Stream(Generic[C, A]):
+    """See :class:`client.contracts.CommandStream`: two tasks, one that writes and one that reads."""
+
+    def __init__(self, session: ClientSession[C, A], calls: Calls, leader: str) -> None:
+        self._session = session
+        self._call = session.wire.open(calls.channels.get(leader))
+        self._stream = BundledStream(self._call, calls.spawn, is_client=True)
+        self._more = asyncio.Event()
+        self._tasks = (calls.spawn(self._write_all()), calls.spawn(self._read_all()))
+        session.conversing(on=True)
+
+    def write(self) -> None:
+        self._more.set()
+
+    def cancel(self) -> None:
+        self._session.conversing(on=False)
+        for task in self._tasks:
+            task.cancel()
+        self._stream.close()
+        self._call.cancel()
+
+    async def _write_all(self) -> None:
+        session, commands = self._session, self._session.driver.commands
+        with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):  # the reader gets the same error
+            while True:
+                while (numbered := commands.next_to_write()) is not None:
+                    request = session.wire.request(
+                        commands.session_id,
+                        numbered.sequence,
+                        commands.acknowledged,
+                        numbered.command,
+                        numbered.position,
+                    )
+                    await self._stream.write(request)
+                    if session.watch is not None:
+                        session.watch()
+                self._more.clear()
+                await self._more.wait()
+
+    async def _read_all(self) -> None:
+        session, driver = self._session, self._session.driver
+        try:
+            while (response := await self._stream.read()) is not grpc.aio.EOF:
+                part = None
+                if response.more or response.position:
+                    part = SliceBounds(response.position, session.wire.size(response), response.more)
+                driver.take(self, response.sequence, response.status, response, part)
+                if session.watch is not None:
+                    session.watch()
+            driver.failed(self, CallFailure("the stream has ended"))
+        except grpc.aio.AioRpcError as error:
+            driver.failed(self, failure(error))
+        except BundleError as error:
+            driver.failed(self, CallFailure(str(error)))
+
+
+class SessionClient(Generic[C, A]):
+    """What all clients share: addresses, channels, one session, and its life.
+
+    Use it as an async context manager, or call :meth:`open` and :meth:`close`.  ``addresses`` is
+    ``"host:port,…"`` or a sequence; one that answers is enough.  ``window`` bounds the commands
+    under way, ``timeout_s`` how long a call waits, or how long nothing may come of a long answer.
+    ``tls`` is the folder of a certificate (``docs/security.md``), ``cluster`` the one to which the client keeps.
+    """
+
+    def __init__(
+        self,
+        wire: Wire[C, A],
+        addresses: str | Sequence[str],
+        *,
+        name: str = "",
+        timeout_s: float = TIMEOUT_S,
+        window: int = WINDOW,
+        tls: TlsPath = "",
+        new_stream: NewStream | None = None,
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        self.addresses = parse_addresses(addresses)
+        self.timeout_s = timeout_s
+        self.channels = Channels(tls, cluster=cluster)
+        self.session = ClientSession(
+            wire, self.addresses, self.channels, name=name, window=window, new_stream=new_stream
+        )
+
+    async def open(self) -> None:
+        """Find the leader and open the session."""
+        await self.session.open(self.timeout_s)
+
+    async def close(self) -> None:
+        """End the session and the connections."""
+        await self.session.close()
+        await self.channels.close()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self.open()
+        except BaseException:
+            await self.channels.close()
+            raise
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()
+
+    def check(self, command: C) -> None:
+        """Raise what is to be raised for a command that cannot be sent; it gets no sequence."""
+
+    async def submit(self, command: C) -> asyncio.Future[A]:
+        """Queue one command as soon as the window has room; the future gets its answer."""
+        self.check(command)
+        return await self.session.submit(command)
+
+    async def apply(self, command: C) -> A:
+        """One command, its answer awaited.
+
+        UnknownOutcomeError when nothing of the answer comes for ``timeout_s``: the session keeps trying, so the
+        command may still take effect, once.
+        """
+        self.check(command)
+        clock = asyncio.get_running_loop().time
+        try:
+            async with asyncio.timeout(self.timeout_s) as limit:
+
+                def heard(_response: object) -> None:
+                    limit.reschedule(clock() + self.timeout_s)
+
+                return await (await self.session.submit(command, heard))
+        except TimeoutError:
+            raise self._no_answer() from None
+
+    async def slices(self, command: C) -> AsyncIterator[A]:
+        """One command, its answer in slices as they come; a small answer is one slice.
+
+        UnknownOutcomeError as from :meth:`apply`.
+        """
+        self.check(command)
+        queue: asyncio.Queue[Any] = asyncio.Queue()
+        future: asyncio.Future[A] | None = None
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                future = await self.session.submit(command, queue.put_nowait, keeps=False)
+                future.add_done_callback(lambda _: queue.put_nowait(None))
+                response = await queue.get()
+            while response is not None:
+                yield self.session.wire.answer(response)
+                async with asyncio.timeout(self.timeout_s):
+                    response = await queue.get()
+            future.result()
+        except TimeoutError:
+            raise self._no_answer() from None
+        finally:
+            if future is not None:
+                future.cancel()
+
+    def _no_answer(self) -> UnknownOutcomeError:
+        text = f"no answer within {self.timeout_s:g} s; the command may still take effect"
+        expired = self.channels.expired()
+        return UnknownOutcomeError(f"{text}; {expired}" if expired else text)

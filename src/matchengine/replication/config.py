@@ -1,0 +1,251 @@
+"""Settings of a node."""
+
+from __future__ import annotations
+
+import ipaddress
+import math
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final, Literal, cast
+
+import msgspec
+
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.util.user_files import expand_home
+
+ENGINE_TIMING: Final = {EngineName.MATCHENGINE: FAST, EngineName.HASHICORP: HASHICORP}
+#: Busy clients keep at least the rest of the time, in percent.
+_MOST_QUIET_SHARE: Final = 90
+#: Settings that may be 0 or more.
+COUNTS: Final = (
+    "client_orders",
+    "client_calls",
+    "client_open_calls",
+    "client_memory",
+    "client_sessions",
+    "client_subscriptions",
+    "subscriptions",
+    "request_memory",
+    "memory",
+    "trailing_entries",
+)
+
+
+class NodeConfig(msgspec.Struct, frozen=True):
+    """The settings of one node.
+
+    ``address`` is where peers and clients reach the node, ``listen`` (by default the same) what it binds; both are
+    ``host:port``.  ``data_dir`` is the folder of its log and snapshots, which belongs to this node alone.
+
+    A node with an empty folder either founds a cluster or waits to be added to one:
+
+    - ``members``, for example ``{"a": "host:port", "b": "host:port"}``, founds a cluster of all these voters.  Each of
+      them is started with the same ``members``, the same ``feature_level`` and the same version of the program.  The
+      setting may stay: a node whose folder has a log follows the log, so later changes of the membership hold.
+    - ``bootstrap`` founds a cluster with this node as its only voter; the others are added.
+
+    ``order_entry`` is where a node of an exchange takes binary order entry (``docs/protocol.md``), by default nowhere.
+    ``metrics`` is where Prometheus reads the node's metrics (``docs/monitoring.md``), by default nowhere.
+
+    ``connections`` is how many connections of clients and peers may be open, for gRPC and for binary order entry each,
+    and never more than half of the files that the process may open.  Beyond that the node ends those that have sent the
+    least; binary order entry refuses new ones.
+
+    ``client_orders`` is how many orders a second this node takes from one client, ``client_calls`` how many gRPC calls,
+    and ``client_open_calls`` how many of these may be under way, streams included.  ``client_memory`` is how many MiB
+    the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
+    ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
+    client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
+    ends the connections that hold the most.  0 means any number.
+
+    ``quiet_share`` is the percentage of the time for which a busy client may have to give way to quiet ones.
+
+    ``timing`` is by default the engine's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are taken.
+    ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
+    without commands are heard every 30 s, so a minute is the least that is useful.
+    ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
+    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose program is ``engine_program`` if it is not where
+    ``make engine`` leaves it.  ``feature_level`` is where a cluster that this node founds begins, by default at this
+    program's newest; lower levels let older programs join.
+
+    ``tls`` is a folder with the node's certificate (``docs/security.md``).  Without it there is no authentication
+    and no encryption, and only ``insecure`` lets the node listen beyond the loopback interface.
+
+    In paths, ``~`` is the home folder.  Raises ValueError, which names the field, for settings that cannot work.
+    """
+
+    id: str
+    address: str
+    data_dir: str | Path
+    listen: str = ""
+    bootstrap: bool = False
+    timing: Timing = cast("Timing", None)  # replaced below by the engine's own
+    snapshots: SnapshotPolicy = SnapshotPolicy()
+    session_idle_s: float = 600.0
+    trailing_entries: int = 10240
+    engine: EngineName | Literal["matchengine", "hashicorp"] = EngineName.MATCHENGINE
+    engine_program: str | Path | None = None
+    feature_level: Levels | None = None
+    members: Mapping[str, str] = {}
+    order_entry: str = ""
+    metrics: str = ""
+    tls: str | Path = ""
+    insecure: bool = False
+    connections: int = 4096
+    client_orders: int = 0
+    client_calls: int = 1000
+    client_open_calls: int = 1024
+    client_memory: int = 64
+    client_sessions: int = 1024
+    client_subscriptions: int = 5000
+    subscriptions: int = 10_000
+    request_memory: int = 256
+    memory: int = 4096
+    quiet_share: int = 50
+
+    def __post_init__(self) -> None:
+        if self.engine not in tuple(EngineName):
+            raise ValueError(f"engine: {self.engine!r} is not one of {', '.join(EngineName)}")
+        if cast("Timing | None", self.timing) is None:
+            msgspec.structs.force_setattr(self, "timing", ENGINE_TIMING[EngineName(self.engine)])
+        for field, value in (("address", self.address), ("listen", self.listen_address)):
+            check_address(field, value)
+        check_reachable("address", self.address)
+        self._check_other_ports()
+        if not self.id:
+            raise ValueError("id: '' is empty; a node needs an id")
+        folder: object = self.data_dir  # whose type a program without annotations may miss
+        if not folder or not isinstance(folder, str | os.PathLike):
+            raise ValueError(f"data_dir: {folder!r} is not the path of a folder")
+        self._expand_paths()
+        self._check_numbers()
+        if self.feature_level is not None and not self.founders:
+            raise ValueError(
+                f"feature_level: {self.feature_level} is for nodes that found a cluster (members or bootstrap)"
+            )
+        if self.members:
+            self._check_members()
+        self._check_security()
+
+    def _expand_paths(self) -> None:
+        for field in ("data_dir", "engine_program", "tls"):
+            if given := getattr(self, field):
+                path = expand_home(given)
+                msgspec.structs.force_setattr(self, field, path if isinstance(given, str) else Path(path))
+
+    def _check_numbers(self) -> None:
+        if not 0 < self.session_idle_s < math.inf:
+            raise ValueError(f"session_idle_s: {self.session_idle_s} is not a number of seconds above 0")
+        if self.connections < 1:
+            raise ValueError(f"connections: {self.connections} is below 1")
+        if not 0 <= self.quiet_share <= _MOST_QUIET_SHARE:
+            raise ValueError(f"quiet_share: {self.quiet_share} is not from 0 to {_MOST_QUIET_SHARE}")
+        for field in COUNTS:
+            if getattr(self, field) < 0:
+                raise ValueError(f"{field}: {getattr(self, field)} is below 0")
+
+    def _check_security(self) -> None:
+        if self.tls and self.insecure:
+            raise ValueError("insecure: given together with tls; a node has one of the two")
+        for field, value in (
+            ("listen" if self.listen else "address", self.listen_address),
+            ("order_entry", self.order_entry),
+        ):
+            if value and not (self.tls or self.insecure or is_loopback(value)):
+                raise ValueError(
+                    f"{field}: without tls, anyone who can reach {value} could send commands and change the cluster; "
+                    "give the node a certificate (option --tls; `matchengine cert --help`), or accept this (option "
+                    "--insecure)"
+                )
+
+    def _check_other_ports(self) -> None:
+        taken = {self.address: "gRPC", self.listen_address: "gRPC"}
+        for field, value in (("order_entry", self.order_entry), ("metrics", self.metrics)):
+            if value:
+                check_address(field, value)
+                if value in taken:
+                    raise ValueError(f"{field}: {value!r} is taken by {taken[value]}; give another port")
+                taken[value] = field
+
+    def _check_members(self) -> None:
+        if self.bootstrap:
+            raise ValueError(
+                "members: given together with bootstrap; use members for several founders, or bootstrap for one"
+            )
+        if self.engine == EngineName.HASHICORP:
+            raise ValueError(
+                "members: engine 'hashicorp' founds a cluster of one node; use bootstrap there, and add the others"
+            )
+        for member, address in self.members.items():
+            if not member:
+                raise ValueError("members: '' is empty; a node needs an id")
+            check_address("members", address)
+            check_reachable("members", address)
+        if self.members.get(self.id) != self.address:
+            raise ValueError(f"members: {dict(self.members)} does not have this node, {self.id!r} at {self.address!r}")
+        if len(set(self.members.values())) < len(self.members):
+            raise ValueError(f"members: {dict(self.members)} has two nodes at one address")
+
+    @property
+    def founders(self) -> Mapping[str, str]:
+        """The voters of the cluster that this node founds in an empty folder, by id; empty if it founds none."""
+        return {self.id: self.address} if self.bootstrap else self.members
+
+    @property
+    def listen_address(self) -> str:
+        """What is bound."""
+        return self.listen or self.address
+
+    @property
+    def order_entry_address(self) -> str:
+        """Where clients reach binary order entry: on the host of ``address`` if all interfaces are bound; or ""."""
+        host, _, port = self.order_entry.rpartition(":")
+        return f"{self.address.rpartition(':')[0]}:{port}" if _is_any(host) else self.order_entry
+
+    @property
+    def local_address(self) -> str:
+        """Where this machine reaches the node: what is bound, or the loopback interface if all of them are."""
+        host, _, port = self.listen_address.rpartition(":")
+        return {"0.0.0.0": f"127.0.0.1:{port}", "[::]": f"[::1]:{port}"}.get(host, self.listen_address)  # noqa: S104
+
+
+def check_address(field: str, value: str) -> None:
+    """Raise ValueError unless ``value`` is host:port with a port from 1 to 65535; IPv6 stands in brackets."""
+    host, colon, port = value.rpartition(":")
+    bare = host.removeprefix("[").removesuffix("]") if host.startswith("[") and host.endswith("]") else host
+    if not colon or not bare or "/" in host or (":" in host and bare == host):
+        raise ValueError(f"{field}: {value!r} is not of the form host:port")
+    if not port.isascii() or not port.isdigit() or len(port) > 5 or not 1 <= int(port) <= 65535:
+        raise ValueError(f"{field}: port {port!r} is not a number from 1 to 65535")
+
+
+def check_reachable(field: str, value: str) -> None:
+    """Raise ValueError for an address such as 0.0.0.0, which can be bound but by which others cannot reach the node."""
+    if _is_any(value.rpartition(":")[0]):
+        raise ValueError(
+            f"{field}: {value!r} stands for every address of a machine, so others cannot reach the node by it; "
+            "give a reachable address, and listen on this one (option --listen)"
+        )
+
+
+def _is_any(host: str) -> bool:
+    """Whether ``host`` stands for every address of a machine."""
+    try:
+        return ipaddress.ip_address(host.strip("[]")).is_unspecified
+    except ValueError:
+        return False
+
+
+def is_loopback(address: str) -> bool:
+    """Whether ``host:port`` can be reached from this machine only."""
+    host = address.rpartition(":")[0].strip("[]")
+    if host == "localhost":
+        return True
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False

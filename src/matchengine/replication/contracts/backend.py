@@ -1,0 +1,247 @@
+"""The contract of an engine, which replicates commands and applies them to a state machine.
+
+The node and its services use an engine through this contract only.  There are two engines: ``engines/native``, and
+``engines/hashicorp``, which runs HashiCorp Raft in a separate process.  Calls return at once.  Each callback is called
+exactly once, on the node's thread, also when the engine stops; before the call returns, if the engine knows the result
+already, such as a refusal.
+
+Errors mean the same on both engines.  After NotLeaderError, BusyError, RefusedError and StoppedError the command was
+not executed and never will be.  After UnknownOutcomeError it may still take effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from enum import StrEnum
+from typing import Any, Final, Protocol, TypeAlias, TypeVar
+
+import msgspec
+
+from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.status import PeerStatus, ServerStatus
+from matchengine.replication.raft.types import Index, Role, ServerId
+from matchengine.util.answers import Answer
+from matchengine.util.histogram import Histogram
+
+T = TypeVar("T")
+
+
+class EngineName(StrEnum):
+    """What replicates the log: this library's own engine, or HashiCorp Raft in a separate process."""
+
+    MATCHENGINE = "matchengine"
+    HASHICORP = "hashicorp"
+
+
+class Outcome(msgspec.Struct, frozen=True, gc=False):
+    """The proposal was applied at ``index``; ``result`` is empty unless it was a command."""
+
+    index: Index
+    result: Answer = b""
+
+
+class Failure(msgspec.Struct, frozen=True):
+    """Passed to a callback instead of a result."""
+
+    error: Exception
+
+
+#: Called once, with the result or with a :class:`Failure`.
+Settle: TypeAlias = Callable[[T | Failure], None]
+Done: TypeAlias = Settle[Outcome]
+
+_NO_LEADER: Final = SoftState(Role.FOLLOWER, 0, "", "")
+#: Every other refusal is a RefusedError.
+_REFUSALS: Final[Mapping[RefusalReason, type[MatchEngineError]]] = {
+    RefusalReason.LEADERSHIP_LOST: UnknownOutcomeError,
+    RefusalReason.BUSY: BusyError,
+    RefusalReason.TRANSFER_IN_PROGRESS: BusyError,
+    RefusalReason.CHANGE_PENDING: BusyError,
+}
+
+
+def refusal_error(reason: RefusalReason, detail: str = "", *, leader: SoftState = _NO_LEADER) -> MatchEngineError:
+    """The error for a proposal that was refused or abandoned; ``leader`` has the known leader, for NOT_LEADER."""
+    if reason is RefusalReason.NOT_LEADER:
+        return NotLeaderError(leader.leader_id, leader.leader_address)
+    return _REFUSALS.get(reason, RefusedError)(f"{reason.value}: {detail}" if detail else reason.value)
+
+
+class PeerTraffic(msgspec.Struct):
+    """The round trips of the requests that this server has sent to a peer as its leader, and how many snapshots."""
+
+    heartbeats: Histogram = msgspec.field(default_factory=Histogram)
+    appends: Histogram = msgspec.field(default_factory=Histogram)
+    snapshots: int = 0
+
+
+class LogFigures(msgspec.Struct, frozen=True):
+    """The life of the log since the start of the server."""
+
+    #: Segments that were begun because the last one was full, and those that were removed behind a snapshot.
+    rotations: int
+    removals: int
+    #: For how long the last full segment was written to; 0 before the first one.
+    filled_in_ns: int
+    #: The time stamp of the oldest entry that a follower can still get, or 0.
+    oldest_stamp_ns: int
+    #: On the leader: the size of the entries that each follower lacks, as far as the log has them.
+    lag_bytes: Mapping[ServerId, int]
+
+
+class EngineStatus(ServerStatus, frozen=True, kw_only=True):
+    """The status of a server, with what its engine adds.
+
+    ``fsync_us`` is the median of the last log syncs, ``terms_seen`` the number of terms since the start.
+    ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.
+    ``syncs`` has the durations of all log syncs, ``peers`` the leader's view of its followers, and ``durable_index``
+    the last entry on this server's disk; only the engine ``matchengine`` knows them.  It also has ``log`` and
+    ``traffic``, if the node has a metrics port.
+    """
+
+    address: str
+    fsync_us: float
+    terms_seen: int
+    last_contact_ms: int | None
+    is_shut_down: bool
+    syncs: Histogram | None = None
+    peers: tuple[PeerStatus, ...] = ()
+    durable_index: Index = 0
+    log: LogFigures | None = None
+    traffic: Mapping[ServerId, PeerTraffic] = {}
+
+
+class Listener(Protocol):
+    """What the owner of an engine is told and asked, on the node's thread."""
+
+    def now_ns(self) -> int:
+        """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  An engine has no other clock."""
+        ...
+
+    def soft_state_changed(self, state: SoftState) -> None:
+        """The role, the term or the known leader has changed."""
+        ...
+
+    def stopped(self, error: Exception) -> None:
+        """The engine has stopped: StoppedError if it was asked to, otherwise the cause.  Called once."""
+        ...
+
+
+class LocalReplica(Protocol):
+    """This server's copy of the log and the state machine, as the node uses it."""
+
+    # --- proposals -------------------------------------------------------------------------
+
+    def propose(self, data: bytes, done: Done, extensions: bytes = b"") -> None:
+        """Replicate a command; done with its index and result when this server has applied it.
+
+        Commands are applied in the order of the calls, except those that fail.  A leader that is replaced reports
+        UnknownOutcomeError for the commands that it had begun.
+        """
+        ...
+
+    def barrier(self, done: Done) -> None:
+        """Append an entry without effect; done when this server has applied it and all earlier entries."""
+        ...
+
+    def change_membership(self, change: ChangeMembership, done: Done) -> None:
+        """Change one server of the configuration; done when the change is committed."""
+        ...
+
+    def transfer_leadership(self, target: ServerId | None, done: Done) -> None:
+        """Hand leadership to a voter (None: the most up-to-date one); done when this server is no longer the leader."""
+        ...
+
+    # --- reads -----------------------------------------------------------------------------
+
+    def read_index(self, done: Done) -> None:
+        """Leader only: done with the read index.  A read is linearizable once this index has been applied.
+
+        A quorum of voters has confirmed the leadership after the call.
+        """
+        ...
+
+    def wait_applied(self, index: Index, done: Done) -> None:
+        """Done with the applied index when it has reached ``index`` and the state machine can be read."""
+        ...
+
+    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``look()``, a long read of the state machine; done with the applied index and the result.
+
+        BusyError while a snapshot replaces the state.
+        """
+        ...
+
+    # --- the rest --------------------------------------------------------------------------
+
+    def snapshot(self, done: Done) -> None:
+        """Take a snapshot; done with its index when it is durable.  NothingNewError if there are no new entries."""
+        ...
+
+    @property
+    def soft_state(self) -> SoftState:
+        """The role, the term and the leader that this server knows."""
+        ...
+
+    @property
+    def applied(self) -> Index:
+        """Index of the newest entry that the state machine has passed."""
+        ...
+
+    @property
+    def machine_is_readable(self) -> bool:
+        """False between two steps of a long command, and while a snapshot replaces the state."""
+        ...
+
+
+class Engine(Protocol):
+    """Runs one server: its log, its state machine and the connections to its peers."""
+
+    @property
+    def replica(self) -> LocalReplica:
+        """Takes proposals and reads; available after :meth:`open`."""
+        ...
+
+    async def open(self) -> None:
+        """Lock the data directory, restore the state and join the cluster.
+
+        Raises StorageError if the directory cannot be used, and OSError if the address cannot; both leave nothing open.
+        """
+        ...
+
+    @property
+    def has_founded(self) -> bool:
+        """Whether this node has founded a cluster that has no command yet; known before the engine ever leads."""
+        ...
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster as the data directory has it, or ``""``."""
+        ...
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """Write it there; blocks, and raises OSError."""
+        ...
+
+    @property
+    def service_address(self) -> str:
+        """Where the node's gRPC server must listen.  Clients use the node's address in any case."""
+        ...
+
+    def add_to(self, server: Any) -> None:
+        """Add the Raft transport to the node's gRPC server, if the engine uses it."""
+        ...
+
+    def stop(self, error: Exception) -> None:
+        """Stop, and fail everything that waits."""
+        ...
+
+    async def close(self) -> None:
+        """After :meth:`stop`: release all resources, the data directory last."""
+        ...
+
+    def status(self, done: Settle[EngineStatus]) -> None:
+        """The status of this server; after a stop, the last one."""
+        ...

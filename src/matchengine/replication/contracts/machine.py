@@ -1,0 +1,307 @@
+"""A state machine with one typed method for one command, over the batch protocol of :mod:`contracts.state_machine`.
+
+Commands, results, queries and snapshots travel as JSON, so clients in other languages can write them by hand.
+
+Rule of this file: all nodes give the same answer to the same bytes, whatever they are.  So input that msgspec decodes
+or not depending on how much of the stack is left is rejected before (:func:`is_bounded`), and the text of a reject does
+not depend on a version of msgspec.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextvars import ContextVar
+from copy import deepcopy
+from functools import cache
+from hashlib import sha256
+from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origin, get_type_hints
+
+import msgspec
+
+from matchengine.errors import MachineError, RejectedError
+from matchengine.replication.contracts.state_machine import require_plain_function
+from matchengine.replication.raft.types import Entry
+
+C = TypeVar("C")
+R = TypeVar("R")
+F = TypeVar("F", bound=Callable[..., Any])
+
+_CHUNK_BYTES: Final = 1024 * 1024
+#: A state of this size can be decoded in some milliseconds, which hold everything else.
+_SMALL_STATE: Final = 256 * 1024
+_DONE: Final = b"+"
+_REJECTED: Final = b"-"
+_MALFORMED: Final = _REJECTED + b"malformed command"
+#: The entry that a machine is executing.
+_ENTRY: ContextVar[Entry] = ContextVar("matchengine-entry")
+
+
+def ordered_json(value: object) -> bytes:
+    """JSON that does not depend on the order of a set or dict, which differs between processes."""
+    # The encoder's own order takes no keys but strings.
+    return msgspec.json.encode(msgspec.to_builtins(value, str_keys=True, order="deterministic"))
+
+
+def query(method: F) -> F:
+    """Mark a method of a :class:`Machine` as a read: clients may call it, and it must not change the state."""
+    method.__dict__["is_query"] = True
+    return method
+
+
+class Machine(msgspec.Struct, Generic[C, R], eq=False):
+    """A replicated object: its annotated fields are the state, and :meth:`execute` changes them by one command.
+
+    ``class Counter(Machine[int, int])`` takes numbers and answers with numbers.  Commands, results and fields may be of
+    any type that msgspec encodes as JSON: numbers, strings, lists, dicts, dataclasses, ``msgspec.Struct``.  Floats have
+    to be finite, because JSON has no others.  A ``Decimal`` in a command may be NaN or infinite: reject it, because
+    comparing it raises.  Every node creates the machine with the same arguments.  What holds for a
+    :class:`matchengine.StateMachine` holds here: no clock, no random numbers, no dependence on the order of a set.
+    """
+
+    def execute(self, command: C, /) -> R:
+        """Change the state by one command and return its result, within milliseconds.
+
+        Raise :class:`matchengine.RejectedError`, before anything is changed, to reject the command.  Any other
+        exception stops every node.  Bytes that are not a command never come here: the client gets a RejectedError.
+        """
+        raise NotImplementedError
+
+    @property
+    def entry(self) -> Entry:
+        """The entry that is being executed: its time (``appended_at``), ``index``, ``client`` and feature ``level``.
+
+        From library level 2 on, several commands may have the same index, so it is not unique.  Raises LookupError
+        outside of :meth:`execute`.
+        """
+        return _ENTRY.get()
+
+    @query
+    def copy(self) -> Self:
+        """The whole state, as a query; for a large one, write queries that return what is needed."""
+        return deepcopy(self)
+
+    # --- StateMachine ----------------------------------------------------------------------
+
+    def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
+        """See :class:`matchengine.StateMachine`."""
+        return [self._answer(entry) for entry in entries]
+
+    def _answer(self, entry: Entry) -> bytes:
+        token = _ENTRY.set(entry)
+        try:
+            try:
+                command = codec_of(type(self)).command_in(entry.data)
+            except ValueError:
+                return _MALFORMED
+            return _DONE + ordered_json(self.execute(command))
+        except RejectedError as error:  # by execute, or by the command's own __post_init__
+            return _REJECTED + str(error).encode(errors="replace")
+        finally:
+            _ENTRY.reset(token)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """All fields.  A machine whose fields msgspec cannot encode overrides this, :meth:`restore` and the hash.
+
+        Raises MachineError for a state that could not be restored, as one with an infinite float, as far as it can be
+        found quickly.
+        """
+        data = msgspec.json.encode(self)  # not ordered: a dict must come back in the order that the others have
+        if len(data) <= _SMALL_STATE or b"null" in data:  # as which JSON has an infinite float
+            codec_of(type(self)).require_restorable(data)
+        return (data[start : start + _CHUNK_BYTES] for start in range(0, len(data), _CHUNK_BYTES))
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        """Take all fields from a snapshot; one that the snapshot's older program did not have gets its default."""
+        restored = codec_of(type(self)).state_in(b"".join(chunks))
+        for name in self.__struct_fields__:
+            setattr(self, name, getattr(restored, name))
+
+    def state_hash(self) -> bytes:
+        """See :class:`matchengine.Hashable`."""
+        return sha256(ordered_json(self)).digest()
+
+    def query(self, request: bytes) -> bytes:
+        """See :class:`matchengine.Queryable`; calls the method that ``request`` names."""
+        return codec_of(type(self)).answer_query(self, request)
+
+
+# --- the wire ------------------------------------------------------------------------------
+
+#: Commands are at most this deep, and their numbers at most this long; longer input is looked at before it is decoded.
+_MAX_DEPTH: Final = 64
+_LONG_NUMBER: Final = re.compile(rb"[0-9]{%d}" % _MAX_DEPTH)
+_TEXT: Final = re.compile(rb'"(?:[^"\\]++|\\.?)*+"?', re.DOTALL)
+_NOT_BRACKETS: Final = bytes(set(range(256)) - set(b"[]{}"))
+
+
+def is_bounded(data: bytes) -> bool:
+    """Whether JSON is neither nested too deeply nor has numbers that are too long.
+
+    How deep msgspec can go depends on what else is on the stack, and so on the node.  Numbers are bounded because what
+    a machine adds up must remain one that can be written.
+    """
+    if len(data) <= _MAX_DEPTH:
+        return True
+    structure = _TEXT.sub(b'"', data)
+    if _LONG_NUMBER.search(structure):
+        return False
+    brackets, before = structure.translate(None, _NOT_BRACKETS), -1
+    for _ in range(_MAX_DEPTH):  # each round takes the innermost pairs away
+        if len(brackets) in (0, before):
+            break
+        before = len(brackets)
+        brackets = brackets.replace(b"[]", b"").replace(b"{}", b"")
+    return not brackets
+
+
+class _Result(Generic[R]):
+    """Decodes what the method ``name`` returns."""
+
+    def __init__(self, name: str, kind: Any) -> None:
+        self._name = name
+        self._decoder: msgspec.json.Decoder[R] = msgspec.json.Decoder(kind)
+
+    def decode(self, data: bytes) -> R:
+        try:
+            return self._decoder.decode(data)
+        except msgspec.MsgspecError as error:
+            raise MachineError(
+                f"{self._name} has run, but its result does not have the declared type: {error}. "
+                "Correct the machine, or use the same version of it in the client as in the nodes"
+            ) from error
+
+
+class _Query:
+    """One method that clients may call.  A request has a value for each parameter, in the order of the signature."""
+
+    def __init__(self, owner: type, name: str, method: Callable[..., Any]) -> None:
+        require_plain_function(owner, name, method)
+        hints = get_type_hints(method)
+        self.signature = inspect.signature(method)
+        _, *parameters = self.signature.parameters.values()
+        if any(each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD) for each in parameters):
+            raise TypeError(f"machine: {owner.__name__}.{name} takes any number of arguments; take a list or a dict")
+        fields = [(each.name, hints.get(each.name, Any)) for each in parameters]
+        arguments = msgspec.defstruct(name, fields, array_like=True, forbid_unknown_fields=True)
+        self.method = method
+        self.arguments = msgspec.json.Decoder(arguments)
+        result = hints.get("return", Any)
+        self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
+
+    def call(self, *values: object) -> object:
+        """The method's result; ``values`` begin with the machine."""
+        bound = self.signature.bind_partial()
+        bound.arguments.update(zip(self.signature.parameters, values, strict=True))
+        return self.method(*bound.args, **bound.kwargs)
+
+
+class MachineCodec(Generic[C, R]):
+    """How commands, answers, state and queries of one machine class travel."""
+
+    def __init__(self, machine: type[Machine[C, R]]) -> None:
+        command, result = _types_of(machine)
+        self._name = machine.__name__
+        self._command: msgspec.json.Decoder[C] = msgspec.json.Decoder(command)
+        self._result: _Result[R] = _Result(f"{self._name}.execute", result)
+        self._state = msgspec.json.Decoder(machine) if machine.restore is Machine.restore else None
+        methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
+        self._queries = {name: _Query(machine, name, method) for name, method in methods}
+
+    def command_in(self, data: bytes) -> C:
+        """Raises ValueError for bytes that are not a command."""
+        if not is_bounded(data):
+            raise ValueError("nested too deeply, or with a number that is too long")
+        try:
+            return self._command.decode(data)
+        except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
+            raise ValueError(str(error)) from error
+
+    def state_in(self, data: bytes) -> Machine[C, R]:
+        """Raises ValueError for bytes that are not a snapshot of the machine."""
+        assert self._state is not None
+        try:
+            return self._state.decode(data)
+        except (msgspec.MsgspecError, TypeError) as error:  # as for a command
+            raise ValueError(f"snapshot of {self._name}: {error}") from error
+
+    def require_restorable(self, data: bytes) -> None:
+        """Raise MachineError for a snapshot from which no node could start.
+
+        It would replace the log from which a corrected program can make the state again.
+        """
+        if self._state is None:
+            return
+        try:
+            self.state_in(data)
+        except ValueError as error:
+            raise MachineError(
+                f"{error}. The state does not have the types of the machine's fields, or a float in it is not finite, "
+                "so it could not be restored. Correct the program and start the nodes again; nothing is lost"
+            ) from error
+
+    def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
+        """Call the method that a request of :meth:`ask` names; raises ValueError for any other request."""
+        try:
+            name, raw = msgspec.json.decode(request, type=tuple[str, msgspec.Raw])
+            asked = self._queries[name]
+            arguments = msgspec.structs.astuple(asked.arguments.decode(raw))
+        except (KeyError, RecursionError, msgspec.MsgspecError) as error:
+            raise ValueError(f"{self._name} has no such query: {error}") from error
+        return ordered_json(asked.call(machine, *arguments))
+
+    # --- the client's side -----------------------------------------------------------------
+
+    def encode(self, command: C) -> bytes:
+        """The bytes of a command; raises TypeError for what the machine would reject as malformed."""
+        data = msgspec.json.encode(command)
+        try:
+            self.command_in(data)
+        except ValueError as error:
+            raise TypeError(f"command: {command!r:.80} is not a command of {self._name}: {error}") from None
+        return data
+
+    def result_in(self, answer: bytes) -> R:
+        """The result in an answer; RejectedError for a reject, and MachineError for a result of another type."""
+        if not answer.startswith(_DONE):
+            raise RejectedError(answer[1:].decode(errors="replace"))
+        return self._result.decode(answer[1:])
+
+    def ask(self, method: Callable[..., Any], *args: object, **kwargs: object) -> tuple[bytes, Callable[[bytes], Any]]:
+        """The request that calls ``method`` on a node, and what decodes its answer; TypeError if it is not a query."""
+        name = getattr(method, "__name__", "")
+        asked = self._queries.get(name)
+        if asked is None or asked.method is not method:
+            raise TypeError(f"query: {name or method!r} is not a method of {self._name} that is marked with @query")
+        bound = asked.signature.bind(None, *args, **kwargs)
+        bound.apply_defaults()
+        _, *values = bound.arguments.values()
+        return msgspec.json.encode((name, values)), asked.result.decode
+
+
+def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
+    """The codec of a class, made once; raises TypeError where the class lacks something."""
+    return cast("MachineCodec[C, R]", _codec_of(machine))
+
+
+@cache
+def _codec_of(machine: type[Machine[Any, Any]]) -> MachineCodec[Any, Any]:
+    if machine.execute is Machine.execute:
+        raise TypeError(f"machine: {machine.__name__} has no method execute")
+    require_plain_function(machine, "execute", machine.execute)
+    try:
+        return MachineCodec(machine)
+    except NameError as error:
+        raise TypeError(f"machine: {machine.__name__}: {error}; define the type at the top of its module") from error
+
+
+def _types_of(machine: type) -> tuple[Any, Any]:
+    """Command and result, as in ``Machine[Command, Result]``."""
+    for each in machine.__mro__:
+        for base in each.__dict__.get("__orig_bases__", ()):
+            if get_origin(base) is Machine and not any(isinstance(part, TypeVar) for part in get_args(base)):
+                command, result = get_args(base)
+                return command, result
+    name = machine.__name__
+    raise TypeError(f"machine: {name} does not name its types; write `class {name}(Machine[Command, Result])`")

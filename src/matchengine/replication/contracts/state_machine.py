@@ -1,0 +1,229 @@
+"""The contract between the log and what it replicates (HashiCorp calls it the FSM).
+
+:class:`matchengine.Machine` implements it with one method for one command.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from typing import Final, Protocol, runtime_checkable
+
+from matchengine.errors import MachineError, NewerVersionError
+from matchengine.replication.raft.types import Entry, Index
+
+_METHODS: Final = ("apply", "snapshot", "restore")
+
+
+@runtime_checkable
+class StateMachine(Protocol):
+    """A deterministic machine: equal entries in equal order give equal results and equal state.
+
+    The node calls one method at a time.  ``apply`` runs on the node's own thread and should
+    return within milliseconds; ``snapshot`` and ``restore`` run on a worker thread while no
+    ``apply`` runs.  No method may read a clock (use ``entry.appended_at``), a random source, or
+    anything else that differs between replicas.
+    """
+
+    def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
+        """Process committed commands in order and return one answer for each.
+
+        Entries have type COMMAND and indexes that never fall.  From library level 2 on, commands
+        of client sessions that came in one entry of the log have the same index.  Bytes that
+        cannot be understood are answered with a deterministic reject of the machine's own
+        making; the only exception that may leave is :class:`NewerVersionError`.  Any
+        exception, and any other result, stops the node; see :func:`answers_of`.
+        """
+        ...
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Freeze the state and return its bytes in chunks of at most about 1 MiB.
+
+        The call itself takes the copy; the iterator is drained later, on another thread,
+        while ``apply`` goes on, or ``restore`` replaces the state.
+        """
+        ...
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        """Replace the whole state by a snapshot's; the chunk bounds are arbitrary.
+
+        May raise ``ValueError`` for bytes that are not a snapshot; the node then stops.
+        """
+        ...
+
+
+class Execution(Protocol):
+    """One command that is being executed in bounded steps."""
+
+    def step(self) -> tuple[bytes, ...] | None:
+        """Work for at most a few milliseconds; None while there is more to do.
+
+        The last step returns the answer in chunks of at most about 1 MiB; their concatenation is what ``apply``
+        would have returned.  How much one step does is counted in work, never measured by a clock.
+        """
+        ...
+
+
+@runtime_checkable
+class Interruptible(Protocol):
+    """A state machine that can execute one command in steps, so that a large one does not hold the node's thread.
+
+    Between two steps the node serves its network but calls no other method of the machine: the state may be
+    half-way through the command.  After a command that was not finished, the only call that may follow is ``restore``.
+    """
+
+    def begin(self, entry: Entry) -> Execution:
+        """Begin to execute one committed command; the rules for errors are those of ``apply``."""
+        ...
+
+
+@runtime_checkable
+class Prompt(Protocol):
+    """An interruptible machine that can answer a short command of a session at once, which is cheaper than a step."""
+
+    def begin_or_answer(self, entry: Entry) -> bytes | Execution:
+        """What ``begin`` returns, or the whole answer if it needs little work.  The effect is the same either way."""
+        ...
+
+
+def finish(execution: Execution) -> tuple[bytes, ...]:
+    """Take all steps that are left, one after the other; the chunks of the answer."""
+    while (chunks := execution.step()) is None:
+        pass
+    return chunks
+
+
+@runtime_checkable
+class Expanding(Protocol):
+    """An interruptible machine whose entries may be compressed, so that their size does not tell their work."""
+
+    def expanded_size(self, entry: Entry) -> int:
+        """The bytes of the command in a compressed entry; 0 for any other entry."""
+        ...
+
+
+@runtime_checkable
+class Leveled(Protocol):
+    """A state machine whose commands differ between versions of its program.
+
+    ``apply`` finds the cluster's level for the machine in ``entry.level`` and must behave at each level as the
+    first program with that level did.
+    """
+
+    @property
+    def newest_level(self) -> int:
+        """The highest level that this program can execute; a machine without the attribute has level 0."""
+        ...
+
+
+@runtime_checkable
+class Queryable(Protocol):
+    """A state machine that also answers reads.  A query must not change the state."""
+
+    def query(self, request: bytes) -> bytes:
+        """Answer ``request`` from the current state; raise ``ValueError`` for a malformed one."""
+        ...
+
+
+@runtime_checkable
+class Hashable(Protocol):
+    """A state machine whose replicas can be compared by a digest."""
+
+    def state_hash(self) -> bytes:
+        """A digest of the state: equal on all replicas at the same log index."""
+        ...
+
+
+@runtime_checkable
+class HashableLater(Protocol):
+    """A machine that can copy its state much faster than it can hash it."""
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """What returns the hash of the present state, once; it runs on another thread while entries are applied."""
+        ...
+
+
+def begin_state_hash(machine: object) -> Callable[[], bytes]:
+    """As :class:`HashableLater`, for any machine; the hash is empty if it has none."""
+    if isinstance(machine, HashableLater):
+        return machine.begin_state_hash()
+    digest = machine.state_hash() if isinstance(machine, Hashable) else b""
+    return lambda: digest
+
+
+@runtime_checkable
+class Copying(Protocol):
+    """A machine whose ``snapshot`` copies a large state.  A node gets the memory ready before it stops for that."""
+
+    def bytes_to_copy(self) -> int:
+        """About how many bytes ``snapshot`` would allocate now."""
+        ...
+
+
+def bytes_to_copy(machine: object) -> int:
+    """As :class:`Copying`, for any machine; 0 if it does not say."""
+    return machine.bytes_to_copy() if isinstance(machine, Copying) else 0
+
+
+# --- checks --------------------------------------------------------------------------------
+
+
+def require_machine(machine: object) -> None:
+    """Raise TypeError unless ``machine`` has the three methods of a :class:`StateMachine`, as plain functions."""
+    if isinstance(machine, type):
+        raise TypeError(f"machine: {machine.__name__} is a class; pass an instance, {machine.__name__}()")
+    name = type(machine).__name__
+    missing = [method for method in _METHODS if not callable(getattr(machine, method, None))]
+    if missing:
+        raise TypeError(f"machine: {name} has no method {', '.join(missing)}; see matchengine.StateMachine")
+    for method in _METHODS:
+        require_plain_function(type(machine), method, getattr(machine, method))
+
+
+def require_plain_function(owner: type, name: str, method: object) -> None:
+    """Raise TypeError for a coroutine function: a node does not await the methods of its machine."""
+    if inspect.iscoroutinefunction(method):
+        raise TypeError(f"machine: {owner.__name__}.{name} is a coroutine function; it must be a plain one")
+
+
+def answers_of(machine: StateMachine, entries: Sequence[Entry]) -> Sequence[bytes]:
+    """The answers of ``machine.apply(entries)``, one for each entry.
+
+    Raises MachineError, which names the machine, the entries and the rule, when the machine raises or answers with
+    something else; a NewerVersionError passes.
+    """
+    try:
+        answers = machine.apply(entries)
+    except (MachineError, NewerVersionError):
+        raise
+    except Exception as error:
+        raise _failure(machine, entries, f"raised {type(error).__name__}: {error}") from error
+    fault = _fault_in(answers, len(entries))
+    if fault:
+        raise _failure(machine, entries, f"returned {fault}, and must return one bytes object for each entry")
+    return answers
+
+
+def _fault_in(answers: object, count: int) -> str:
+    """What ``apply`` returned, in words, if it is not ``count`` bytes objects; else an empty text."""
+    if isinstance(answers, Coroutine):
+        answers.close()  # it will not be awaited, and Python would warn of that
+        return "a coroutine"
+    if not isinstance(answers, Sequence) or isinstance(answers, str | bytes):
+        return "None" if answers is None else f"{type(answers).__name__}"
+    if len(answers) != count:
+        return f"{len(answers)} answers for {count} entries"
+    wrong = next((answer for answer in answers if not isinstance(answer, bytes)), b"")
+    return "" if isinstance(wrong, bytes) else f"{type(answers).__name__} with {type(wrong).__name__}"
+
+
+def _failure(machine: StateMachine, entries: Sequence[Entry], what: str) -> MachineError:
+    first, last = entries[0].index, entries[-1].index
+    return MachineError(
+        f"{type(machine).__name__}.apply {what} ({_place(first, last)}). The entry is committed, so every node stops "
+        "there, and again at each start. Correct the program and start the nodes again; nothing is lost"
+    )
+
+
+def _place(first: Index, last: Index) -> str:
+    return f"entry {first}" if first == last else f"one of the entries {first} to {last}"

@@ -1,0 +1,244 @@
+"""The feature levels of the cluster, as one node manages them; see ``docs/levels.md``."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final, Protocol
+
+import msgspec
+
+from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_name
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.backends.cluster_identity import new_identity
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import EngineStatus, Outcome
+from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.host.peer_calls import ask_levels
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.types import Index, Server
+from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
+from matchengine.util.shielding import outlast
+
+logger = logging.getLogger(__name__)
+
+#: Time limit for a member to report its levels, in seconds.
+ASK_S: Final = 2.0
+_ADDING: Final = (ChangeKind.ADD_VOTER, ChangeKind.ADD_NONVOTER)
+
+
+def _raising(levels: Levels) -> bytes:
+    """The entry that puts ``levels`` in force, with an identity for a cluster that gets one by them."""
+    return raise_levels_envelope(levels, new_identity() if levels.library >= CLUSTER_IDENTITY else 0)
+
+
+class Upgrade(msgspec.Struct, frozen=True):
+    """The result of an upgrade; ``index`` is 0 if no entry was needed, and after a dry run."""
+
+    before: Levels
+    after: Levels
+    index: Index
+    members: tuple[MemberLevels, ...]
+
+
+class LeveledNode(Protocol):
+    """What the feature levels need of their node; see :class:`matchengine.RaftNode`."""
+
+    config: NodeConfig
+    machine: StateMachine
+    tls: TlsFolder | None
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether this node leads, as far as it knows."""
+        ...
+
+    @property
+    def leader_id(self) -> str:
+        """Id of the known leader, or ``""``."""
+        ...
+
+    @property
+    def leader_address(self) -> str:
+        """Address of the known leader, or ``""``."""
+        ...
+
+    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
+        """Replicate one entry for the session table; the future gets its index and result."""
+        ...
+
+    async def read_index(self) -> Index:
+        """Wait until a read of the machine is linearizable; raises NotLeaderError without a leader."""
+        ...
+
+    async def status(self) -> EngineStatus:
+        """The current status of this node."""
+        ...
+
+
+class FeatureLevels:
+    """All methods run on the node's event loop.
+
+    ``begin_at`` is the level of a cluster that this node founds; ``has_founded`` tells whether it did.
+    """
+
+    def __init__(self, node: LeveledNode, has_founded: Callable[[], bool], begin_at: Levels | None = None) -> None:
+        self._node = node
+        self._has_founded = has_founded
+        #: Held while members are asked, so that none joins between the answers and the entry that raises the levels.
+        self._asking = asyncio.Lock()
+        self._begin_at = self._checked(begin_at)
+        #: The founder's entry that puts its levels in force.
+        self._beginning: asyncio.Future[Outcome] | None = None
+
+    def _checked(self, begin_at: Levels | None) -> Levels | None:
+        newest, machine = self.newest, type(self._node.machine).__name__
+        if begin_at is None:
+            return newest
+        if newest is None:
+            raise ValueError(f"feature_level: {begin_at} needs a machine with client sessions, and {machine} has none")
+        if not newest.covers(begin_at):
+            raise ValueError(f"feature_level: {begin_at} is above {newest}, the highest level of this program")
+        return begin_at
+
+    @property
+    def active(self) -> Levels | None:
+        """The levels at the last applied entry; None for a machine without sessions."""
+        machine = self._node.machine
+        return machine.levels if isinstance(machine, SessionMachine) else None
+
+    @property
+    def newest(self) -> Levels | None:
+        """The highest levels of this program; None for a machine without sessions."""
+        machine = self._node.machine
+        return machine.newest_levels if isinstance(machine, SessionMachine) else None
+
+    @property
+    def library_level(self) -> int:
+        """The library level in force; 0 for a machine without sessions."""
+        machine = self._node.machine
+        return machine.levels.library if isinstance(machine, SessionMachine) else 0
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster at the last applied entry; empty if it has none."""
+        machine = self._node.machine
+        return machine.cluster_id if isinstance(machine, SessionMachine) else ""
+
+    # --- the founder -----------------------------------------------------------------------
+
+    @property
+    def must_begin(self) -> bool:
+        """Whether this node has founded a cluster and still has to set its levels."""
+        active = self.active
+        return not (self._begin_at is None or active is None or active.covers(self._begin_at)) and self._has_founded()
+
+    def begin(self) -> None:
+        """Propose the levels of a new cluster, as its first command.
+
+        If the founder loses leadership before that succeeds, it tries again when it leads again.  No other node can
+        have joined meanwhile.
+        """
+        if self._begin_at is not None and self.must_begin:
+            self._beginning = self._node.propose_envelope(_raising(self._begin_at))
+            self._beginning.add_done_callback(self._tell_begun)
+
+    def _tell_begun(self, raising: asyncio.Future[Outcome]) -> None:
+        error = None if raising.cancelled() else raising.exception()
+        if error is None:
+            text = "the cluster of node %(node)s begins at feature level %(level)s"
+            logger.info(text, {"node": self._node.config.id, "level": self._begin_at})
+        else:
+            text = "feature level %(level)s could not be set yet: %(error)s"
+            logger.warning(text, {"level": self._begin_at, "error": error})
+
+    # --- raising ---------------------------------------------------------------------------
+
+    async def upgrade(self, asked: Levels | None, *, dry_run: bool = False) -> Upgrade:
+        """Raise the levels to ``asked``, or to the highest that all members can execute.
+
+        Raises NotLeaderError on a follower, and RefusedError with a line for each member that prevents it.
+        """
+        async with self._asking:
+            await self._require_leadership()
+            active = self._require_active()
+            before = await self._node.status()
+            members = tuple(await asyncio.gather(*(self._ask_member(s) for s in before.configuration.servers)))
+            target = agreed_levels(active, members, asked)
+            if dry_run or target == active:
+                return Upgrade(active, target, 0, members)
+            now = await self._node.status()
+            if (now.term, now.configuration_index) != (before.term, before.configuration_index):
+                raise BusyError("the membership changed during the check of the feature levels; try again")
+            # An operator who gives up does not take the entry back, and a node that joins has to execute its level.
+            outcome = await outlast(self._node.propose_envelope(_raising(target)))
+            text = "feature level %(level)s is in force since index %(index)d; it was %(before)s"
+            logger.info(text, {"level": target, "index": outcome.index, "before": active})
+            return Upgrade(active, self._require_active(), outcome.index, members)
+
+    async def _require_leadership(self) -> None:
+        """Only a leader knows all members.  The read confirms that it leads and that its levels are current."""
+        if not self._node.is_leader:
+            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
+        await self._node.read_index()
+
+    def _require_active(self) -> Levels:
+        active = self.active
+        if active is None:
+            machine = type(self._node.machine).__name__
+            raise RefusedError(f"feature level: {machine} has no client sessions, and therefore no levels")
+        return active
+
+    async def _ask_member(self, server: Server) -> MemberLevels:
+        if server.id == self._node.config.id:
+            return MemberLevels(server.id, server.address, self.newest)
+        answer = await ask_levels(server.address, ASK_S, self._node.tls)
+        if answer is None:
+            return MemberLevels(server.id, server.address, None, "did not answer")
+        if answer.id not in ("", server.id):
+            return MemberLevels(server.id, server.address, None, f"did not answer; node {answer.id} is there")
+        if answer.cluster_id not in ("", self.cluster_id):
+            there = f"a node of cluster {answer.cluster_id} is there"
+            return MemberLevels(server.id, server.address, None, f"did not answer; {there}")
+        return MemberLevels(server.id, server.address, answer.newest)
+
+    # --- joining ---------------------------------------------------------------------------
+
+    async def change_membership(self, change: ChangeMembership, begin: Callable[[], asyncio.Future[Outcome]]) -> Index:
+        """Start the change by ``begin()``, unless it adds a node of another cluster, or with too low a level.
+
+        Changes start in the order of the calls.
+        """
+        async with self._asking:
+            if change.kind in _ADDING:
+                await self._require_able(change)
+                # The levels must not rise before it is a member, which an upgrade would ask.
+                return (await outlast(begin())).index
+            changing = begin()
+        return (await changing).index
+
+    async def _require_able(self, change: ChangeMembership) -> None:
+        """Raise RefusedError for a node of another cluster, or with too low a level; a silent one may be added."""
+        if self._beginning is not None:
+            await asyncio.wait([self._beginning])  # before it is applied, the levels look like those of an old cluster
+        active = self.active
+        if active is None or active == Levels() or not self._node.is_leader:
+            return
+        if change.server_id == self._node.config.id:
+            return
+        answer = await ask_levels(change.address, ASK_S, self._node.tls)
+        if answer is None:
+            return
+        if answer.cluster_id not in ("", self.cluster_id):
+            raise RefusedError(
+                f"{change.address} belongs to another cluster, {answer.cluster_id}, "
+                f"not to {cluster_name(self.cluster_id)}; "
+                "correct the address, or start a node with an empty data directory there"
+            )
+        if answer.id in ("", change.server_id) and not answer.newest.covers(active):
+            raise RefusedError(
+                f"{change.server_id} at {change.address} executes feature levels up to {answer.newest}, and the "
+                f"cluster's is {active}; start it with a newer program"
+            )

@@ -1,0 +1,36 @@
+"""The running event loop as a :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from matchengine.replication.admission.fair_turns import FairTurns
+
+
+class LoopScheduler:
+    """Made before the loop runs, and used on its thread; clients share the loop by ``turns``."""
+
+    def __init__(self, turns: FairTurns) -> None:
+        self._turns = turns
+
+    def soon(self, action: Callable[[], None]) -> None:
+        """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+        asyncio.get_running_loop().call_soon(action)
+
+    def later(self, delay_s: float, action: Callable[[], None]) -> None:
+        """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+        asyncio.get_running_loop().call_later(delay_s, action)
+
+    def worked_s(self) -> float:
+        """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+        return time.thread_time()
+
+    def is_urgent(self) -> bool:
+        """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+        return self._turns.is_giving_way
+
+    def begin_group(self) -> None:
+        """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
+        self._turns.replicate()

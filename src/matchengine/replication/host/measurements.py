@@ -1,0 +1,176 @@
+"""What a node with a metrics port measures while it works: about a microsecond for each entry of the log.
+
+An entry holds a batch of a client, or many small commands, so this is next to nothing for each order.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import permutations
+from time import perf_counter_ns
+from typing import Final
+
+from google_crc32c import extend
+
+from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.contracts.state_machine import Execution
+from matchengine.replication.host.counted_calls import CountedCalls
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.types import Entry, Role
+from matchengine.replication.sessions import SessionMachine
+from matchengine.util.histogram import Histogram
+
+_MINUTE_NS: Final = 60 * 10**9
+
+
+class AnswersCheck:
+    """The checksum of all answers in a minute of the log, by which replicas that went apart are found.
+
+    Replicas give equal answers to equal entries.  The log's time is a part of the state, so a minute begins and ends
+    with the same entries on all of them, and stays the last one until a command comes in a later minute.
+    """
+
+    def __init__(self) -> None:
+        #: The last whole minute since the epoch, and its checksum; 0 while there was none.
+        self.minute = 0
+        self.checksum = 0
+        self.begin_again()
+
+    def begin_again(self) -> None:
+        """The state machine begins to execute in the middle of a minute."""
+        self._current = 0
+        self._running = 0
+        self._is_whole = False
+
+    def add(self, time_ns: int, answer: tuple[bytes, ...]) -> None:
+        """Add the answer of an entry at which the log's time was ``time_ns``."""
+        minute = time_ns // _MINUTE_NS
+        if minute != self._current:
+            if self._is_whole:
+                self.minute, self.checksum = self._current, self._running
+            self._is_whole = self._current > 0
+            self._current, self._running = minute, 0
+        for chunk in answer:
+            self._running = extend(self._running, chunk)
+
+
+class Measurements:
+    """Times and counts since the start of the node."""
+
+    def __init__(self) -> None:
+        #: From the proposal of an entry at this node until its answer.
+        self.commit = Histogram()
+        #: How long the state machine worked on an entry.
+        self.apply = Histogram()
+        #: Since when each entry that was proposed at this node waits for its outcome, oldest first.
+        self._waiting: dict[object, int] = {}
+        #: Proposals that failed, by the class of their error.
+        self.failed: Counter[str] = Counter()
+        #: How long the last restore from a snapshot took, in nanoseconds.
+        self.restore_ns = 0
+        self.is_restoring = False
+        self.answers = AnswersCheck()
+        self.calls = CountedCalls()
+        #: By the old role and the new one.  All begin with 0: Prometheus sees no rise in a counter that appears.
+        self.role_changes = dict.fromkeys(permutations(Role, 2), 0)
+        #: How often this node has learned of a leader other than the last one.
+        self.leader_changes = 0
+        self._role = Role.FOLLOWER
+        self._leader = ""
+
+    @property
+    def pending(self) -> int:
+        """The number of entries that were proposed at this node and have no outcome yet."""
+        return len(self._waiting)
+
+    def oldest_pending_ns(self) -> int:
+        """For how long the oldest of them has waited; 0 without any."""
+        return perf_counter_ns() - next(iter(self._waiting.values())) if self._waiting else 0
+
+    def note(self, state: SoftState) -> None:
+        """The role, the term or the known leader has changed."""
+        if state.role is not self._role:
+            self.role_changes[self._role, state.role] += 1
+            self._role = state.role
+        if state.leader_id and state.leader_id != self._leader:
+            self.leader_changes += 1
+            self._leader = state.leader_id
+
+    def proposal(self, done: Done) -> Done:
+        """A callback in the place of ``done`` that also measures; for a proposal that begins now."""
+        key = object()
+        self._waiting[key] = perf_counter_ns()
+
+        def settled(outcome: Outcome | Failure) -> None:
+            started = self._waiting.pop(key)
+            if isinstance(outcome, Failure):
+                self.failed[type(outcome.error).__name__] += 1
+            else:
+                self.commit.add(perf_counter_ns() - started)
+            done(outcome)
+
+        return settled
+
+
+class MeasuredMachine:
+    """``inner`` for an engine, with the time that it takes.  Everything else of the node uses ``inner`` itself."""
+
+    def __init__(self, inner: SessionMachine, measurements: Measurements) -> None:
+        self._inner = inner
+        self._measurements = measurements
+
+    def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
+        """See :class:`contracts.state_machine.StateMachine`; engines call :meth:`begin` instead."""
+        return self._inner.apply(entries)
+
+    def begin(self, entry: Entry) -> Execution:
+        """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
+        started = perf_counter_ns()
+        execution = self._inner.begin(entry)
+        return _MeasuredExecution(execution, self._inner.time, self._measurements, perf_counter_ns() - started)
+
+    def expanded_size(self, entry: Entry) -> int:
+        """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
+        return self._inner.expanded_size(entry)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
+        return self._inner.snapshot()
+
+    def bytes_to_copy(self) -> int:
+        """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
+        return self._inner.bytes_to_copy()
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
+        started = perf_counter_ns()
+        self._measurements.is_restoring = True
+        try:
+            self._inner.restore(chunks)
+        finally:
+            self._measurements.is_restoring = False
+        self._measurements.restore_ns = perf_counter_ns() - started
+        self._measurements.answers.begin_again()
+
+
+class _MeasuredExecution:
+    """Adds up the steps, because the node does other work between them."""
+
+    __slots__ = ("_execution", "_measurements", "_spent_ns", "_time_ns")
+
+    def __init__(self, execution: Execution, time_ns: int, measurements: Measurements, spent_ns: int) -> None:
+        self._execution = execution
+        self._time_ns = time_ns
+        self._measurements = measurements
+        self._spent_ns = spent_ns
+
+    def step(self) -> tuple[bytes, ...] | None:
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
+        started = perf_counter_ns()
+        chunks = self._execution.step()
+        self._spent_ns += perf_counter_ns() - started
+        if chunks is not None:
+            self._measurements.apply.add(self._spent_ns)
+            self._measurements.answers.add(self._time_ns, chunks)
+        return chunks

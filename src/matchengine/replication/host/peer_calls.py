@@ -1,0 +1,142 @@
+"""Calls to other nodes, apart from Raft: for the leader's read index, and for what any node reports about itself.
+
+Leaders on HashiCorp Raft have no Peer service, so their read index comes from a barrier over RaftAdmin.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Coroutine
+from typing import Any
+
+import grpc
+import msgspec
+
+from matchengine.errors import NotLeaderError
+from matchengine.replication.auth.folder import TlsFolder, current
+from matchengine.replication.contracts.backend import Failure, Settle
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host.futures import settler
+from matchengine.replication.ingress.shared_reads import SharedReads
+from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
+from matchengine.v1.cluster_pb2 import ReadIndexRequest, StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
+from matchengine.wire import raft_admin_pb2
+from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
+
+
+class LeaderReader:
+    """Asks the leader for read indexes, over one channel; reads that come together share a question."""
+
+    def __init__(self, timeout_s: float, tls: TlsFolder | None = None) -> None:
+        self._timeout_s = timeout_s
+        self._tls = tls
+        self._credentials = current(tls)
+        self._address = ""
+        self._channel: grpc.aio.Channel | None = None
+        self._is_closed = False
+        self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)))
+        #: Questions under way, and channels that are closing.
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def read_index(self, address: str) -> int:
+        """The leader's read index; NotLeaderError if it does not answer or no longer leads."""
+        index: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._reads.add(address, settler(index))
+        return await index
+
+    async def _answer(self, address: str, done: Settle[int]) -> None:
+        result: int | Failure = Failure(NotLeaderError())
+        try:
+            if not self._is_closed:
+                result = await self._ask(self._channel_to(address))
+        except (*BROKEN, NotLeaderError):
+            raise_if_cancelled()
+        finally:
+            done(result)  # in any case, or all later reads would wait for it
+
+    async def _ask(self, channel: grpc.aio.Channel) -> int:
+        try:
+            response = await PeerStub(channel).ReadIndex(ReadIndexRequest(), timeout=self._timeout_s)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+                raise
+            return await self._barrier(RaftAdminStub(channel))
+        return int(response.index)
+
+    async def _barrier(self, stub: RaftAdminStub) -> int:
+        """The index of a barrier, which follows all committed entries and so serves as a read index."""
+        operation = await stub.Barrier(raft_admin_pb2.BarrierRequest(), timeout=self._timeout_s)
+        try:
+            outcome = await stub.Await(operation, timeout=self._timeout_s)
+        finally:
+            # Otherwise the server keeps the operation.  If it has gone meanwhile, the outcome counts all the same.
+            with contextlib.suppress(grpc.aio.AioRpcError):
+                await stub.Forget(operation, timeout=self._timeout_s)
+        if outcome.error:
+            raise NotLeaderError
+        return int(outcome.index)
+
+    async def close(self) -> None:
+        """Close the channel; calls on it end with NotLeaderError."""
+        self._is_closed = True
+        self._retire()
+        while self._tasks:
+            await asyncio.wait(self._tasks)
+
+    def _channel_to(self, address: str) -> grpc.aio.Channel:
+        credentials = current(self._tls)
+        if self._channel is None or address != self._address or credentials is not self._credentials:
+            # After a change of certificates, the same leader still answers what was asked.
+            self._retire(self._timeout_s if address == self._address else None)
+            self._address, self._credentials = address, credentials
+            self._channel = service_channel(address, self._tls)
+        return self._channel
+
+    def _retire(self, grace_s: float | None = None) -> None:
+        """Close the channel in the background, so that no reader gets a channel that is closing.
+
+        Its calls have ``grace_s`` to end.
+        """
+        if self._channel is not None:
+            self._start(self._channel.close(grace_s))
+            self._channel = None
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+
+class Announcement(msgspec.Struct, frozen=True):
+    """The id, the highest feature levels and the cluster that a node reports; both ids may be empty."""
+
+    id: str
+    newest: Levels
+    cluster_id: str = ""
+
+
+async def ask_levels(address: str, timeout_s: float, tls: TlsFolder | None = None) -> Announcement | None:
+    """The highest feature levels of the node at ``address``; None if it does not answer in time.
+
+    Older programs and HashiCorp Raft report none, which counts as level 0.0.
+    """
+    async with service_channel(address, tls) as channel:
+        try:
+            status = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
+        except grpc.aio.AioRpcError as error:
+            return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
+    newest = status.newest_levels
+    return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id)
+
+
+async def ask_order_entry(address: str, timeout_s: float, tls: TlsFolder | None = None) -> str:
+    """The address for binary order entry of the node at ``address``; "" if it has none or does not answer in time."""
+    async with service_channel(address, tls) as channel:
+        try:
+            status = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
+        except grpc.aio.AioRpcError:
+            return ""
+    return str(status.order_entry)

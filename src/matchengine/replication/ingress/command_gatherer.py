@@ -1,0 +1,120 @@
+"""Puts the small commands of many sessions into common entries of the log, which cost less than one for each.
+
+:mod:`ingress.grouping` decides when the commands that wait are sent.  They also go when they fill an entry.  A
+large command always goes out at once, in an entry of its own, and compressed.
+
+Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
+proposed also when leadership is lost or the node stops: the engine then refuses them.  An error of an entry means for
+each of its commands what it would mean for an entry of its own.  Memory is bounded: at most one entry's worth of
+commands waits, and the engine bounds what is under way by bytes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, TypeAlias
+
+import msgspec
+
+from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
+from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
+from matchengine.replication.ingress.grouping import Grouping, GroupingLimits, Scheduler
+from matchengine.replication.raft.proposals import RefusalReason
+from matchengine.replication.raft.types import MAX_ENTRY_BYTES
+from matchengine.replication.sessions import (
+    COMMAND_ROW,
+    ENVELOPE,
+    SessionCommand,
+    commands_envelope,
+    compressed_envelope,
+    split_answers,
+)
+
+#: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
+Propose: TypeAlias = Callable[[bytes, Done], None]
+
+
+class GatheringLimits(msgspec.Struct, frozen=True):
+    """When commands share an entry.
+
+    Each group of the ``grouping`` is an entry, and each session a client.  A command of ``large_bytes`` is large; an
+    entry of ``entry_bytes`` has room for a smaller one.  At most so many small ``commands`` may be without an outcome;
+    this is the engines' limit for entries.
+    """
+
+    grouping: GroupingLimits = GroupingLimits()
+    large_bytes: int = 4 * 1024
+    entry_bytes: int = MAX_ENTRY_BYTES
+    commands: int = 64 * 1024
+
+
+GATHERING: Final = GatheringLimits()
+
+
+class CommandGatherer:
+    """All session commands of a node pass through one gatherer; ``level()`` is the library level in force."""
+
+    def __init__(
+        self,
+        propose: Propose,
+        level: Callable[[], int],
+        scheduler: Scheduler,
+        limits: GatheringLimits = GATHERING,
+    ) -> None:
+        self._propose = propose
+        self._level = level
+        self._grouping = Grouping(self.send_waiting, scheduler, limits.grouping)
+        self._limits = limits
+        #: Small commands that have no outcome yet, waiting ones included.
+        self._unanswered = 0
+        #: The commands that wait, and the callback for the outcome of each.
+        self._waiting: list[SessionCommand] = []
+        self._callbacks: list[Done] = []
+        #: The size of the entry that the waiting commands will make.
+        self._waiting_bytes = ENVELOPE.size
+
+    @property
+    def has_waiting(self) -> bool:
+        """Whether commands wait to be proposed."""
+        return bool(self._waiting)
+
+    def propose(self, command: SessionCommand, done: Done) -> None:
+        """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
+        level = self._level()
+        if len(command.payload) >= self._limits.large_bytes or level < GATHERED_COMMANDS:
+            if any(waiting.session_id == command.session_id for waiting in self._waiting):
+                self.send_waiting()
+            # Always here, also if the client has sent a block: all versions of LZ4 agree only on well-formed ones.
+            self._propose(compressed_envelope(command) if level >= COMPRESSED_COMMANDS else command.envelope(), done)
+        elif self._unanswered >= self._limits.commands:
+            done(Failure(refusal_error(RefusalReason.BUSY)))
+        else:
+            self._add(command, done)
+
+    def _add(self, command: SessionCommand, done: Done) -> None:
+        size = COMMAND_ROW.size + len(command.payload)
+        if self._waiting_bytes + size > self._limits.entry_bytes:
+            self.send_waiting()
+        self._waiting.append(command)
+        self._callbacks.append(done)
+        self._waiting_bytes += size
+        self._unanswered += 1
+        self._grouping.add(command.session_id)
+
+    def send_waiting(self) -> None:
+        """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
+        if not self._waiting:
+            return
+        envelope, sent = commands_envelope(self._waiting), self._callbacks
+        self._waiting, self._callbacks, self._waiting_bytes = [], [], ENVELOPE.size
+        sessions = self._grouping.begin()
+        self._propose(envelope, lambda outcome: self._grouping.end(sessions, lambda: self._settle(sent, outcome)))
+
+    def _settle(self, sent: list[Done], outcome: Outcome | Failure) -> None:
+        self._unanswered -= len(sent)
+        if isinstance(outcome, Failure) or len(sent) == 1:
+            for done in sent:
+                done(outcome)
+        else:
+            for done, answer in zip(sent, split_answers(outcome.result, len(sent)), strict=True):
+                done(Outcome(outcome.index, answer))

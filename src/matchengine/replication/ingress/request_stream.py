@@ -1,0 +1,151 @@
+"""Requests that become log entries: one by one, or in a stream that keeps many under way.
+
+A stream proposes each request as soon as it has been read and answers strictly in the order of the requests, large
+answers in slices.  The first failure ends the stream, after all earlier answers were written, with that failure's
+status.  Later requests of the stream may have been proposed already.  Their sequences leave a gap after the failed
+one, so the session table refuses them, and a client that retries in order loses nothing.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final, Generic, TypeVar
+
+import msgspec
+
+from matchengine.replication.admission.request_memory import RequestMemory
+from matchengine.replication.contracts.backend import Outcome
+from matchengine.replication.ingress.contracts import CommandRequest, Commands, PendingOutcome, Signal, StreamTransport
+from matchengine.replication.ingress.slices import MAX_UNARY_BYTES, MAX_WHOLE_BYTES
+from matchengine.util.answers import size_of
+
+#: Requests of one stream that may be unanswered; beyond either bound nothing more is read.
+MAX_OUTSTANDING: Final = 64
+MAX_OUTSTANDING_BYTES: Final = 16 * 1024 * 1024
+
+Q = TypeVar("Q", bound=CommandRequest)
+R = TypeVar("R")
+
+
+async def answer(commands: Commands[Q, R], request: Q) -> R:
+    """The one response to a single request."""
+    return await commands.whole(request, await (await commands.propose(request)), MAX_UNARY_BYTES)
+
+
+class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
+    """A request that has no answer yet."""
+
+    request: Q
+    size: int
+    outcome: PendingOutcome
+
+
+class RequestStream(Generic[Q, R]):
+    """One stream.  :meth:`read` and :meth:`write` run side by side; when :meth:`write` ends, the stream has ended.
+
+    ``end`` is what ``transport`` gives after the last request.  ``memory`` is shared by all calls of the client.
+    """
+
+    def __init__(
+        self,
+        commands: Commands[Q, R],
+        transport: StreamTransport[R],
+        end: object,
+        new_signal: Callable[[], Signal],
+        memory: RequestMemory,
+    ) -> None:
+        self._commands = commands
+        self._transport = transport
+        self._end = end
+        self._memory = memory
+        self._unanswered: deque[_Proposed[Q]] = deque()
+        self._unanswered_bytes = 0
+        self._has_ended = False
+        self._failure: Exception | None = None
+        #: For the writer: there is something to answer or room for it, or nothing more will come.
+        self._arrived = new_signal()
+        #: For the reader: a request has been answered, perhaps in another call of the client.
+        self._freed = new_signal()
+
+    async def read(self) -> None:
+        """Propose the requests in the order in which they come, until the client ends or one of them is refused."""
+        try:
+            while (request := await self._transport.read()) is not self._end:
+                await self._propose(request)
+        except Exception as failure:  # noqa: BLE001 - the writer raises it after the earlier answers
+            self._failure = failure
+        self._has_ended = True
+        self._arrived.set()
+
+    async def _propose(self, request: Q) -> None:
+        size = request.ByteSize()
+        self._memory.hold(size)
+        try:
+            while not self._has_room(size):
+                self._freed.clear()
+                self._memory.on_room(self._freed.set)
+                await self._freed.wait()
+        except BaseException:
+            self._memory.release(size)
+            raise
+        self._memory.take(size)
+        try:
+            outcome = await self._commands.propose(request)
+        except BaseException:
+            self._memory.give_back(size)
+            raise
+        self._unanswered.append(_Proposed(request, size, outcome))
+        self._unanswered_bytes += size
+        self._arrived.set()
+
+    def _has_room(self, size: int) -> bool:
+        """Whether a request of ``size`` bytes may be proposed; one that is larger than the bound goes alone."""
+        if not self._memory.has_room(size):
+            return False
+        if not self._unanswered:
+            return True
+        return len(self._unanswered) < MAX_OUTSTANDING and self._unanswered_bytes + size <= MAX_OUTSTANDING_BYTES
+
+    async def write(self) -> None:
+        """Answer the requests in their order; raises the first failure when its turn has come."""
+        while self._unanswered or not self._has_ended:
+            if not self._unanswered:
+                self._arrived.clear()
+                await self._arrived.wait()
+                continue
+            first = self._unanswered[0]
+            await self._answer(first.request, await first.outcome)
+            self._unanswered.popleft()
+            self._unanswered_bytes -= first.size
+            self._memory.give_back(first.size)
+            self._freed.set()
+        if self._failure is not None:
+            raise self._failure
+
+    async def _answer(self, request: Q, outcome: Outcome) -> None:
+        if request.slices:
+            async for response in self._commands.slices(request, outcome):
+                await self._transport.write(response)  # waits for a slow reader while other streams go on
+        elif size_of(outcome.result) <= MAX_UNARY_BYTES:
+            await self._write_whole(request, outcome)
+        else:
+            # A small request for an earlier answer would otherwise make a copy of it in each of many streams.
+            while not self._memory.begin_large_answer():
+                self._arrived.clear()
+                self._memory.on_room(self._arrived.set)
+                await self._arrived.wait()
+            try:
+                await self._write_whole(request, outcome)
+            finally:
+                self._memory.end_large_answer()
+
+    async def _write_whole(self, request: Q, outcome: Outcome) -> None:
+        await self._transport.write(await self._commands.whole(request, outcome, MAX_WHOLE_BYTES))
+
+    def abandon(self) -> None:
+        """The stream is over: the outcomes that are still to come will not be awaited."""
+        for proposed in self._unanswered:
+            proposed.outcome.cancel()
+        self._memory.give_back(self._unanswered_bytes)
+        self._unanswered_bytes = 0

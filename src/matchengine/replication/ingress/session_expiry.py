@@ -1,0 +1,88 @@
+"""Which sessions are idle, which entry ends them, and which have ended since the last look.
+
+The leader finds idle sessions by its own clock.  Its entry names them with their last entries, so that a session that
+was used meanwhile stays open.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from matchengine.replication.raft.types import Index
+from matchengine.replication.sessions import (
+    Ending,
+    EndReason,
+    IdleWatch,
+    SessionMachine,
+    expire_envelope,
+    expire_sessions_envelope,
+)
+
+#: Looks in the time after which a session is idle, and the longest time between two looks.
+_LOOKS: Final = 10
+_MAX_INTERVAL_NS: Final = 5_000_000_000
+#: Looks that are further apart than so many intervals were kept apart by a pause of the process.
+_MAX_GAP: Final = 2
+
+
+class SessionExpiry:
+    """Watches the sessions of ``machine`` for one node; a session is idle after ``idle_ns`` without an entry.
+
+    ``now_ns`` is a clock that is never set; it may begin anywhere.
+    """
+
+    def __init__(self, machine: SessionMachine, idle_ns: int) -> None:
+        self._machine = machine
+        self._idle_ns = idle_ns
+        self._watch = IdleWatch()
+        self._reported = 0
+        #: How often to call :meth:`expire`.
+        self.interval_ns = min(idle_ns // _LOOKS, _MAX_INTERVAL_NS)
+        self._looked_ns = 0
+        self._awake_ns = 0
+        #: How many sessions :meth:`new_endings` has returned, by the reason.
+        self.ended = dict.fromkeys(EndReason, 0)
+
+    def leadership_changed(self) -> None:
+        """Give every session its whole time again: while there was no leader, clients could not be heard."""
+        self._watch.forget()
+
+    def expire(self, now_ns: int, wall_ns: int) -> bytes | None:
+        """Leader only: the entry that ends the idle sessions, or None if there are none.
+
+        ``wall_ns`` is the wall clock, by which entries are stamped.  It counts below library level 1 only.
+        """
+        machine = self._machine
+        if not machine.has_session_rules:
+            return expire_envelope(self._idle_ns) if machine.has_idle_sessions(self._idle_ns, wall_ns) else None
+        awake_ns = self._awake(now_ns)
+        self._watch.look(machine.last_entries(), awake_ns)
+        idle = self._watch.idle(self._idle_ns, awake_ns)
+        return expire_sessions_envelope(idle) if idle else None
+
+    def idle_times_ns(self, now_ns: int) -> dict[int, float]:
+        """Leader only: for how long each session has been idle, by its id, since this node leads."""
+        awake_ns = self._awake(now_ns)
+        self._watch.look(self._machine.last_entries(), awake_ns)
+        return self._watch.idle_times(awake_ns)
+
+    def _awake(self, now_ns: int) -> int:
+        """The time at ``now_ns`` by a clock that stands still while this process does.
+
+        After a pause of a whole cluster, its leader goes on, and looks for idle sessions before any client is heard.
+        """
+        self._awake_ns += min(now_ns - self._looked_ns, _MAX_GAP * self.interval_ns)
+        self._looked_ns = now_ns
+        return self._awake_ns
+
+    def begin_reports_after(self, index: Index) -> None:
+        """Leave out what ended up to ``index``: a node that starts again has logged it in its earlier life."""
+        self._reported = max(self._reported, index)
+
+    def new_endings(self) -> list[Ending]:
+        """The sessions that have ended since the last call, with the reasons; any node may ask."""
+        endings = self._machine.endings(self._reported)
+        for ending in endings:
+            self._reported = ending.index
+            self.ended[ending.reason] += 1
+        return endings

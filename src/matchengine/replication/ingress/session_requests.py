@@ -1,0 +1,160 @@
+"""What clients do with sessions: open them, send commands in them, keep them alive, close them.
+
+Most requests become a log entry.  A request is refused without one only for reasons that no entry on its way to this
+node can change, because the applied table may be behind the log and this node may have been deposed without knowing
+it.  That a session has ended stays true for ever.  That a session is full stays true until its client acknowledges
+more than the request does.  That a session was never opened, or that there is no room for another, is confirmed by a
+linearizable read.
+
+With certificates, a session belongs to the identity that opened it, with which its name begins.  Others do not see it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import Final, Protocol
+
+from matchengine.replication.admission.caller import CALLER, client_name
+from matchengine.replication.auth.identity import owner_of
+from matchengine.replication.contracts.backend import Outcome
+from matchengine.replication.contracts.levels import KEYED_COMMANDS
+from matchengine.replication.ingress.contracts import EdgeNode, PendingOutcome
+from matchengine.replication.sessions import (
+    SESSION_OK,
+    SessionAnswer,
+    SessionCommand,
+    SessionMachine,
+    SessionStatus,
+    close_envelope,
+    decode_answer,
+    encode_answer,
+    keep_alive_envelope,
+    open_envelope,
+)
+from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
+
+#: Random ids that are tried for one session.  A second one is needed less than once in the life of a cluster.
+_MAX_DRAWS: Final = 4
+
+
+class NumberedRequest(Protocol):
+    """A request that carries one command of a session."""
+
+    session_id: int
+    sequence: int
+    acknowledged: int
+
+
+class SessionRequests:
+    """The sessions in ``machine``, as clients reach them through ``node``."""
+
+    def __init__(self, node: EdgeNode, machine: SessionMachine) -> None:
+        self._node = node
+        self._machine = machine
+
+    async def propose(
+        self, request: NumberedRequest, command: bytes, key: IdempotencyKey | None = None
+    ) -> PendingOutcome:
+        """Propose one command of a session; the outcome may be a refusal for which there is no entry.
+
+        A ``key`` has no effect below its feature level.  A new leader must have applied its log to know that.
+        """
+        session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
+        status = await self._ownership(session_id)
+        if status is not SESSION_OK:
+            return _Refused(status)
+        status = self._machine.refusal(session_id, sequence, acknowledged)
+        if status is not SESSION_OK and self._may_refuse():
+            if status is SessionStatus.UNKNOWN_SESSION:
+                status = await self._standing(session_id)
+            if status is not SessionStatus.OK:
+                return _Refused(status)
+        numbered = SessionCommand(session_id, sequence, acknowledged, command)
+        if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
+            numbered = with_key(numbered, key)
+        return self._node.propose_command(numbered)
+
+    async def open(self, name: str, draw_id: Callable[[], int]) -> SessionAnswer:
+        """Open a session; ``draw_id`` gives random ids.  The answer's value is the id if the status is OK."""
+        name = client_name(name)
+        status = await self._room(name)
+        if status is not SessionStatus.OK:
+            return SessionAnswer(status, 0, b"")
+        for _ in range(_MAX_DRAWS):
+            opened = await self.ask(open_envelope(name, draw_id()))
+            if opened.status is not SessionStatus.ID_TAKEN:
+                break
+        return opened
+
+    async def resume(self, session_id: int) -> SessionStatus:
+        """OK for a client that returns to its session, or how the session has ended."""
+        status = await self._ownership(session_id)
+        return await self._standing(session_id) if status is SessionStatus.OK else status
+
+    async def keep_alive(self, session_id: int) -> SessionStatus:
+        """Show that the session's client is alive."""
+        return await self._ask_open(session_id, keep_alive_envelope(session_id))
+
+    async def close(self, session_id: int) -> SessionStatus:
+        """End the session and forget its answers."""
+        return await self._ask_open(session_id, close_envelope(session_id))
+
+    async def ask(self, envelope: bytes) -> SessionAnswer:
+        """The session table's answer to one entry."""
+        return decode_answer((await self._node.propose_envelope(envelope)).result)
+
+    async def _ask_open(self, session_id: int, envelope: bytes) -> SessionStatus:
+        status = await self._ownership(session_id)
+        if status is SessionStatus.OK and self._may_refuse():
+            status = await self._standing(session_id)
+        return (await self.ask(envelope)).status if status is SessionStatus.OK else status
+
+    async def _ownership(self, session_id: int) -> SessionStatus:
+        """OK for a session of the caller; for any other the status with which it is refused."""
+        caller = CALLER.get()
+        if not caller or owner_of(self._machine.client_of(session_id) or "") == caller:
+            return SESSION_OK
+        await self._node.read_index()  # the entry that opened it may still be on its way to this node
+        name = self._machine.client_of(session_id)
+        if name is None:
+            return self._machine.standing(session_id)
+        return SessionStatus.OK if owner_of(name) == caller else SessionStatus.UNKNOWN_SESSION
+
+    async def _standing(self, session_id: int) -> SessionStatus:
+        """OK unless it is certain that the session is not open, else what is known of its end."""
+        status = self._machine.standing(session_id)
+        if status is SessionStatus.UNKNOWN_SESSION:
+            await self._node.read_index()
+            status = self._machine.standing(session_id)
+        return status
+
+    async def _room(self, name: str) -> SessionStatus:
+        """OK unless it is certain that no session of this name can be opened now, else why."""
+        if not self._may_refuse():
+            return SessionStatus.OK
+        status = self._machine.room(name)
+        if status is not SessionStatus.OK:
+            await self._node.read_index()
+            status = self._machine.room(name)
+        return status
+
+    def _may_refuse(self) -> bool:
+        """Whether this node can judge by its own state; if not, the attempt to propose tells the client why."""
+        return self._node.is_leader and self._node.machine_is_readable
+
+
+class _Refused:
+    """The outcome of a command that was refused without an entry."""
+
+    __slots__ = ("_status",)
+
+    def __init__(self, status: SessionStatus) -> None:
+        self._status = status
+
+    def __await__(self) -> Generator[None, None, Outcome]:
+        yield from ()
+        return Outcome(0, encode_answer(self._status))
+
+    def cancel(self) -> bool:
+        """See :class:`matchengine.replication.ingress.contracts.PendingOutcome`."""
+        return False

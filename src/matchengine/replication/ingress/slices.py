@@ -1,0 +1,64 @@
+"""How an answer becomes responses of bounded size, or the one response that a request without slices allows.
+
+A slice costs its own size, not the answer's, so a node can do other work between two of them.  The chunks of an
+answer are joined only where one response has to hold all of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final, TypeAlias
+
+from matchengine.replication.ingress.contracts import Positioned
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
+from matchengine.replication.sessions import SESSION_OK, SessionAnswer
+from matchengine.util.answers import MAX_MESSAGE_BYTES, pieces, size_of
+
+#: A slice of bytes.
+SLICE_BYTES: Final = 256 * 1024
+#: The largest message that gRPC clients accept by default.
+MAX_UNARY_BYTES: Final = 4 * 1024 * 1024
+#: The largest message that nodes send.
+MAX_WHOLE_BYTES: Final = MAX_MESSAGE_BYTES
+
+#: Data, the position at which it starts, and whether more slices follow.  Positions count units of the same size.
+Slice: TypeAlias = tuple[bytes, int, bool]
+
+
+def slices(
+    request: Positioned, answer: SessionAnswer, *, header: int = 0, unit: int = 1, size: int = SLICE_BYTES
+) -> Iterable[Slice]:
+    """The payload from the request's position on, without its ``header``, in slices of ``size`` units.
+
+    Positions count units of ``unit`` bytes after the header.  There is at least one slice, which may be empty.
+    Raises InvalidArgumentError for a position after the end.
+    """
+    if answer.status is not SESSION_OK:
+        # The session may have ended since the client got the slices before: it has to learn that, not the position.
+        return ((b"", 0, False),)
+    payload = answer.payload
+    position, end = request.position, (size_of(payload) - header) // unit
+    if position > end:
+        raise InvalidArgumentError(f"position: {position} is after the end of the answer, at {end}")
+    start = header + position * unit
+    if position == end:
+        return ((b"", position, False),)
+    if isinstance(payload, bytes) and len(payload) - start <= size * unit:
+        return ((payload[start:], position, False),)
+    return _numbered(pieces(payload, size * unit, start), unit, position, end)
+
+
+def _numbered(parts: Iterable[bytes], unit: int, position: int, end: int) -> Iterator[Slice]:
+    for data in parts:
+        after = position + len(data) // unit
+        yield data, position, after < end
+        position = after
+
+
+def require_fits(sequence: int, size: int, limit: int) -> None:
+    """Raise TooLargeError for an answer of ``size`` bytes that one response of ``limit`` bytes has to hold."""
+    if size > limit:
+        raise TooLargeError(
+            f"sequence: {sequence} took effect, but its answer of {size} bytes is above {limit}, the limit of one "
+            "response; ask for it in slices, in a stream, with the same sequence"
+        )

@@ -1,0 +1,142 @@
+"""Standing for election (section 5.2): first a pre-vote, which changes no term (thesis section 9.6), then the vote.
+
+The pre-vote keeps a server that was cut off from the others from deposing a healthy leader when it comes back.
+"""
+
+from __future__ import annotations
+
+from matchengine.replication.raft.core import Core
+from matchengine.replication.raft.messages import (
+    RequestPreVote,
+    RequestPreVoteResponse,
+    RequestVote,
+    RequestVoteResponse,
+)
+from matchengine.replication.raft.quorum import is_quorum
+from matchengine.replication.raft.terms import enter_if_newer
+from matchengine.replication.raft.types import Role, ServerId
+
+
+class Candidacy:
+    """The current pre-vote or vote, if any; the role says which of the two it is."""
+
+    __slots__ = ("_asked_at", "_core", "_granted", "_request", "_vote_write")
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        #: What the voters were asked last.  Answers to anything else come from an earlier attempt and do not count.
+        self._request: RequestPreVote | RequestVote | None = None
+        self._granted: set[ServerId] = set()
+        #: The write that makes our own vote durable.
+        self._vote_write = 0
+        #: When that was done and the requests were sent, for the pace.
+        self._asked_at = 0
+
+    def timer_fired(self) -> None:
+        """No leader was heard for a timeout, or the last vote was not won in time: start over."""
+        core = self._core
+        if core.role is Role.CANDIDATE:
+            core.tell(f"the election of term {core.term} was not won within {core.ms(core.timeout)} ms")
+            # Only failed votes widen the timeouts.  A pre-vote needs no write, and fails if the others hear a leader.
+            core.pace.election_failed()
+        elif core.role is Role.FOLLOWER and (core.leader_id or self.is_electable):
+            core.tell(self._alarm())  # only once: the next time it is a candidate, or knows no leader
+        core.set_leader("")  # clients must not be sent to a leader that does not answer
+        if self.is_electable:
+            self._begin_pre_vote()
+        else:
+            # It may stand next time, as a voter or with a disk that works again.
+            core.restart_timer()
+
+    def _alarm(self) -> str:
+        """Why a follower's timer has fired, and what it does about it."""
+        core = self._core
+        leader = core.leader_id
+        why = (
+            f"nothing was heard of leader {leader} for {core.ms(core.now - core.contact)} ms" if leader else "no leader"
+        )
+        if self.is_electable:
+            return f"{why}: asks the voters whether to stand for election"
+        if core.write_hangs:
+            return f"{why}: does not stand, its disk has finished no write for {core.ms(core.disk_stall)} ms"
+        return f"{why}: does not stand, it is not a voter"
+
+    @property
+    def is_electable(self) -> bool:
+        """Whether this server may lead and its disk works."""
+        # With a hanging disk it could neither record its vote nor, as a leader, count itself for any commit.
+        return self._core.membership.may_stand(self._core.id) and not self._core.write_hangs
+
+    # --- pre-vote --------------------------------------------------------------------------
+
+    def _begin_pre_vote(self) -> None:
+        core = self._core
+        core.become_pre_candidate()
+        request = RequestPreVote(core.term + 1, core.log.last_index, core.log.last_term)
+        self._request = request
+        # At once, unlike our own vote: a pre-vote promises nothing, so nothing has to be written for it.
+        self._granted = {core.id}
+        self._send_to_voters(request, 0)
+        self._stand_if_encouraged()
+
+    def pre_vote_answered(self, peer: ServerId, request: RequestPreVote, response: RequestPreVoteResponse) -> None:
+        """Count a pre-vote.  The answer repeats the proposed term, so only a term above that one is news."""
+        if response.term > request.term and enter_if_newer(self._core, response.term):
+            return
+        if response.granted:
+            self.pre_vote_granted(peer, request)
+
+    def pre_vote_granted(self, peer: ServerId, request: RequestPreVote) -> None:
+        """``peer`` would vote for us, or is too old to know pre-votes."""
+        if self._core.role is Role.PRE_CANDIDATE and request is self._request:
+            self._granted.add(peer)
+            self._stand_if_encouraged()
+
+    def _stand_if_encouraged(self) -> None:
+        if is_quorum(self._granted, self._core.membership.voters):
+            self.stand(leadership_transfer=False)
+
+    # --- vote ------------------------------------------------------------------------------
+
+    def stand(self, *, leadership_transfer: bool) -> None:
+        """Enter the next term and ask for votes, once our own vote is durable."""
+        core = self._core
+        core.become_candidate()
+        core.tell(
+            f"stands for election in term {core.term}" + (": the leader hands over" if leadership_transfer else "")
+        )
+        request = RequestVote(core.term, core.log.last_index, core.log.last_term, leadership_transfer)
+        self._request = request
+        self._granted = set()
+        # After a crash this server could otherwise vote for another candidate in a term in which it asked for votes.
+        self._vote_write = core.writes.number_of_vote()
+        self._send_to_voters(request, self._vote_write)
+
+    def written(self, number: int) -> None:
+        """Our own vote counts once it is durable."""
+        if self._core.role is Role.CANDIDATE and number >= self._vote_write:
+            if self._core.id not in self._granted:
+                # The requests have waited for this write, so the time that votes take begins here.
+                self._asked_at = self._core.now
+            self._granted.add(self._core.id)
+
+    def vote_answered(self, peer: ServerId, request: RequestVote, response: RequestVoteResponse) -> None:
+        """Count a vote."""
+        if enter_if_newer(self._core, response.term):
+            return
+        # A vote counts only in the election for which it was given (section 5.2).
+        if response.granted and response.term == request.term and request is self._request:
+            self._core.pace.voted(self._core.now - self._asked_at)
+            self._granted.add(peer)
+
+    @property
+    def is_won(self) -> bool:
+        """Whether a majority of the voters has voted for us in the current term."""
+        # Of the latest configuration, committed or not (section 6).  Our own vote may not count there.
+        return self._core.role is Role.CANDIDATE and is_quorum(self._granted, self._core.membership.voters)
+
+    def _send_to_voters(self, request: RequestPreVote | RequestVote, after_write: int) -> None:
+        core = self._core
+        for server in core.membership.latest.servers:
+            if server.id != core.id and server.id in core.membership.voters:
+                core.outbox.send(server, request, after_write)

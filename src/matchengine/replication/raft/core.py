@@ -1,0 +1,250 @@
+"""The state that all roles share: term and vote, log, membership, election timer, and what goes out.
+
+Rules of this file.  Only ``_adopt`` changes the term, and it only rises.  There is one vote per term.  Both are
+gathered for the disk in the same step, as one record, so that no crash can separate them.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from matchengine.replication.raft.log import RaftLog
+from matchengine.replication.raft.membership import Membership
+from matchengine.replication.raft.messages import RequestVoteResponse, Response, TimeoutNowResponse
+from matchengine.replication.raft.outbox import Outbox
+from matchengine.replication.raft.pace import Pace
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.settings import RaftConfig, Ticks
+from matchengine.replication.raft.types import HardState, Index, Restored, Role, ServerId, SnapshotMeta, Term
+from matchengine.replication.raft.writes import Writes
+
+
+class Rng(Protocol):
+    """Injected randomness; ``random.Random`` has this shape."""
+
+    def randrange(self, start: int, stop: int) -> int:
+        """A number in [start, stop), uniformly."""
+        ...
+
+
+class Core:
+    """One server's state.  The handlers of all roles work on it; only :class:`Raft` calls them."""
+
+    def __init__(self, config: RaftConfig, restored: Restored, rng: Rng) -> None:
+        self.config = config
+        self.id = config.id
+        self.ticks = Ticks.of(config.timing)
+        self.log = RaftLog(restored)
+        self.membership = Membership(restored)
+        #: What has to be written, and what is durable already.
+        self.writes = Writes(self.log)
+        #: What the next ``Ready`` will hold, and messages that wait for a write.
+        self.outbox = Outbox()
+        self.term = restored.hard_state.term
+        self.voted_for = restored.hard_state.voted_for
+        self.role = Role.FOLLOWER
+        self.leader_id: ServerId = ""
+        self.leader_address = ""
+        #: Who leads the current term, even if this server no longer follows it; ``""`` if it has not heard from it.
+        self.leader_of_term: ServerId = ""
+        #: Whether that leader announces an address but no id.
+        self.leader_is_nameless = False
+        #: Time in ticks, when a leader was heard last, and since when the election timer runs.
+        self.now = 0
+        self.contact = 0
+        self.timer_from = 0
+        #: Requests that no correct cluster sends, for example from a second leader of one term.
+        self.contradictions = 0
+        self._rng = rng
+        self._sessions = 0
+        self._reported = SoftState(Role.FOLLOWER, self.term, "", "")
+        self._reason = ""
+        self.pace = Pace(config.timing, self._pace_changed)
+        self.restart_timer()
+        if self.log.last_term > self.term:
+            # A crash came after a snapshot was received and before its term was recorded.  This server has not voted in
+            # that term, so entering it is safe.
+            self._adopt(self.log.last_term, "")
+
+    # --- term, vote, role ------------------------------------------------------------------
+
+    def _adopt(self, term: Term, voted_for: ServerId) -> None:
+        self.writes.save(HardState(term, voted_for), new_term=term != self.term)
+        if term != self.term:
+            self.leader_of_term = ""  # the new term has no leader that we know of
+        self.term = term
+        self.voted_for = voted_for
+
+    def follow(self, term: Term, leader_id: ServerId = "", leader_address: str = "") -> None:
+        """Become a follower in ``term``, which is not below the current one; ``leader_id`` is ``""`` if unknown."""
+        if term > self.term:
+            # The vote is free again: there is one for each term (section 5.2).
+            self._adopt(term, "")
+        # A follower's timer goes on: only a leader that is heard or a vote that is given restarts it (figure 2).
+        if self.role is not Role.FOLLOWER:
+            self.role = Role.FOLLOWER
+            self.restart_timer()  # a leader has none, and a candidate's was drawn from another range
+        if leader_id:
+            self.pace.election_over()
+        self.set_leader(leader_id, leader_address)
+
+    def step_down(self, reason: str) -> None:
+        """Give up leadership in the same term, for ``reason``, which appears in the next ``SoftState``."""
+        self.follow(self.term)
+        self._reason = reason
+
+    def set_leader(self, leader_id: ServerId, leader_address: str = "") -> None:
+        """Remember who leads; ``""``: unknown."""
+        self.leader_id = leader_id
+        if leader_id:
+            self.leader_of_term = leader_id
+            self.leader_is_nameless = False
+        if leader_id and not leader_address:
+            # A peer may announce its id alone; clients still need an address.
+            server = self.membership.latest.get(leader_id)
+            leader_address = server.address if server else ""
+        self.leader_address = leader_address
+
+    def vote(self, candidate: ServerId) -> None:
+        """Give this term's vote."""
+        self._adopt(self.term, candidate)
+
+    def become_pre_candidate(self) -> None:
+        """Begin a pre-vote, which stays in the current term."""
+        self.role = Role.PRE_CANDIDATE
+        self.set_leader("")
+        self.restart_timer()
+
+    def become_candidate(self) -> None:
+        """Enter the next term and vote for ourselves."""
+        self.role = Role.CANDIDATE
+        self.set_leader("")
+        self._adopt(self.term + 1, self.id)
+        self.restart_timer()
+
+    def become_leader(self) -> None:
+        """Lead the current term."""
+        self.role = Role.LEADER
+        self.pace.election_over()
+        self.set_leader(self.id, self.config.address)
+
+    # --- timer -----------------------------------------------------------------------------
+
+    def restart_timer(self) -> None:
+        """Begin anew with a random timeout from [t, 2 * t) ticks, so that few servers stand together (section 9.3)."""
+        self.timer_from = self.now
+        self._draw_timeout()
+
+    def _draw_timeout(self) -> None:
+        # As in HashiCorp Raft.  An election takes longer than a heartbeat, because votes are written to disk first.
+        shortest = self.pace.heartbeat_timeout if self.role is Role.FOLLOWER else self.pace.election_timeout
+        self.timeout = self._rng.randrange(shortest, 2 * shortest)
+
+    def _pace_changed(self, text: str) -> None:
+        """The timeouts have changed; the running one is drawn again."""
+        self.tell(text)
+        if self.role is not Role.LEADER:
+            self._draw_timeout()
+
+    def hear(self) -> None:
+        """The leader was heard, or a vote was given: begin the election timeout anew."""
+        self.contact = self.timer_from = self.now
+
+    @property
+    def hears_leader(self) -> bool:
+        """Whether a leader is known and was heard within the shortest timeout (thesis section 4.2.3)."""
+        if not self.leader_id:
+            return False
+        return self.role is Role.LEADER or self.now - self.contact < self.pace.heartbeat_timeout
+
+    @property
+    def write_hangs(self) -> bool:
+        """Whether the disk has finished nothing for longer than an election takes."""
+        return self.disk_stall > self.pace.election_timeout
+
+    @property
+    def disk_stall(self) -> int:
+        """For how many ticks the disk has had a write and finished none."""
+        return self.writes.stalled_for(self.now)
+
+    # --- log -------------------------------------------------------------------------------
+
+    def commit_to(self, index: Index) -> int:
+        """Commit up to ``index``; returns the payload bytes of the newly committed entries."""
+        size = self.log.commit_to(index)
+        self.membership.commit(index)
+        return size
+
+    @property
+    def is_flooded(self) -> bool:
+        """Whether the state machine is so far behind that no more entries are accepted from a leader."""
+        log, config = self.log, self.config
+        # A snapshot that is being restored stands for all entries before it.
+        applied = log.snapshot.index if log.restoring and log.snapshot is not None else log.applied
+        return log.commit - applied >= config.max_unapplied_entries or log.unapplied_bytes >= config.max_unapplied_bytes
+
+    def truncate_from(self, index: Index) -> None:
+        """Drop ``index``, which is not committed, and all after it."""
+        self.log.truncate_from(index)
+        self.membership.truncate_from(index)
+        self.writes.truncate_from(index)
+        self.outbox.revoke(index)
+
+    def reset_log(self, snapshot: SnapshotMeta) -> None:
+        """Replace log, membership and state machine by a snapshot that is durable on this server."""
+        self.log.reset(snapshot)
+        self.membership.reset(snapshot.configuration_index, snapshot.configuration)
+        self.writes.reset(snapshot)
+        self.outbox.revoke(1)  # no acknowledgement that still waits is true of the new log
+        self.outbox.restore = snapshot
+
+    # --- output ----------------------------------------------------------------------------
+
+    def respond(self, token: int, response: Response, upto: Index = 0) -> None:
+        """Answer a call once everything that the answer claims is durable: term, vote, and the log up to ``upto``."""
+        number = self.writes.number_of_entry(upto)
+        if isinstance(response, RequestVoteResponse) and response.granted:
+            # Term and vote are one record, so this covers the term as well.
+            number = self.writes.number_of_vote()
+        elif not isinstance(response, TimeoutNowResponse) and response.term == self.term:
+            # After a crash this server must not take part in an earlier term than one that it has announced.
+            # An answer to a pre-vote with the proposed term does not wait: this server has not entered that term.
+            number = max(number, self.writes.number_of_term())
+        self.outbox.respond(token, response, number, upto)
+
+    def tell(self, text: str) -> None:
+        """Write a line to the operator's log."""
+        self.outbox.notices.append(text)
+
+    def ms(self, ticks: int) -> int:
+        """Ticks in milliseconds."""
+        return ticks * self.config.timing.tick_ms
+
+    def contradict(self, token: int, error: str) -> None:
+        """Fail a call that breaks the protocol, and count it."""
+        self.contradictions += 1
+        self.outbox.fail(token, error)
+
+    def next_session(self) -> int:
+        """A new number for a replication session."""
+        self._sessions += 1
+        return self._sessions
+
+    @property
+    def soft_state_changed(self) -> bool:
+        """Whether :meth:`take_soft_state` would return anything."""
+        reported = self._reported
+        return (
+            reported.role is not self.role
+            or reported.term != self.term
+            or reported.leader_id != self.leader_id
+            or reported.leader_address != self.leader_address
+        )
+
+    def take_soft_state(self) -> SoftState | None:
+        """Role, term and leader if they have changed since the last call."""
+        if not self.soft_state_changed:
+            return None
+        self._reported = SoftState(self.role, self.term, self.leader_id, self.leader_address, self._reason)
+        self._reason = ""
+        return self._reported

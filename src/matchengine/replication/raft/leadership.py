@@ -1,0 +1,513 @@
+"""One term of leadership: appending, replicating, committing, and stepping down in time.
+
+Rules of this file.  An entry is committed when a majority of the voters holds it durably and it, or one after it, is
+of this term (section 5.4.2).  The leader counts itself only for what its own disk holds.  The object is made on winning
+an election and dropped on losing the role, together with everything that waits in it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import chain
+from typing import Final
+
+from matchengine.replication.raft.commitment import committable
+from matchengine.replication.raft.configuration import encode_configuration
+from matchengine.replication.raft.core import Core
+from matchengine.replication.raft.lag import mark_spares
+from matchengine.replication.raft.membership_rules import changed
+from matchengine.replication.raft.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    InstallSnapshot,
+    InstallSnapshotResponse,
+    TimeoutNow,
+)
+from matchengine.replication.raft.progress import Mode, Progress
+from matchengine.replication.raft.proposals import (
+    Barrier,
+    ChangeMembership,
+    Command,
+    Read,
+    RefusalReason,
+    TransferLeadership,
+)
+from matchengine.replication.raft.quorum import is_quorum, majority, reached_by_majority
+from matchengine.replication.raft.reads import ReadRounds
+from matchengine.replication.raft.ready import Accepted, Finished, ReadReady
+from matchengine.replication.raft.removed_servers import RemovedServers
+from matchengine.replication.raft.replication import asks_anew, is_due, replicate, send_heartbeat
+from matchengine.replication.raft.transfer import Transfer, best_target
+from matchengine.replication.raft.types import Entry, EntryType, Index, Server, ServerId
+
+#: For how many election timeouts a server that was just added counts as heard without an answer.
+_GRACE_TIMEOUTS: Final = 5
+
+
+class Leadership:
+    """What a leader knows.  ``peers`` are all other members of the latest configuration."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self.term = core.term
+        self.peers: dict[ServerId, Progress] = {}
+        #: The peers that vote, those with the longest logs first.
+        self._voters: list[Progress] = []
+        self._removed = RemovedServers()
+        self.reads = ReadRounds()
+        self.transfer: Transfer | None = None
+        self.waiting_changes: deque[tuple[int, ChangeMembership]] = deque()
+        #: When a leader without a vote steps down at the latest; None while it has one.
+        self._leave_by: int | None = None
+        # No grace: members already have the whole lease to answer in, because it begins now.
+        self._update_peers(core.now)
+        log = core.log
+        # Entries of earlier leaders count as well, because their commit takes them off again.
+        self.uncommitted_bytes = log.size(log.commit, log.last_index)
+        #: The index of the no-op.  Without an entry of its own term a leader could commit nothing that earlier leaders
+        #: left, and would not know which of it is committed (section 8).
+        self.first_index = self._append(EntryType.NOOP).index
+
+    # --- proposals -------------------------------------------------------------------------
+
+    def propose(self, key: int, proposal: Command) -> None:
+        """Append a command, or refuse it."""
+        size = len(proposal.data) + len(proposal.extensions)
+        limit = self._core.config.max_entry_bytes
+        if self._is_closed(key):
+            return
+        if size > limit:
+            self._core.outbox.refuse(key, RefusalReason.TOO_LARGE, f"{size} bytes, limit {limit}")
+        elif not self._is_full(key, size):
+            entry = self._append(EntryType.COMMAND, proposal.data, proposal.extensions, proposal.appended_at)
+            self._accept(key, entry)
+
+    def barrier(self, key: int, proposal: Barrier) -> None:
+        """Append a barrier, or refuse it."""
+        if not (self._is_closed(key) or self._is_full(key, 0)):
+            self._accept(key, self._append(EntryType.BARRIER, appended_at=proposal.appended_at))
+
+    def read(self, key: int, _: Read) -> None:
+        """Serve the read with the next read round."""
+        # Also while leadership is being given up: a read appends nothing, and its round proves that we still lead.
+        self.reads.add(key)
+
+    def _is_closed(self, key: int) -> bool:
+        """Refuse a proposal that would become an entry while leadership is being given up."""
+        if self.transfer is not None:
+            self._core.outbox.refuse(key, RefusalReason.TRANSFER_IN_PROGRESS)
+            return True
+        if self._is_leaving:
+            self._core.outbox.refuse(key, RefusalReason.NOT_LEADER)
+            return True
+        return False
+
+    def _is_full(self, key: int, size: int) -> bool:
+        """Refuse a proposal beyond the bound of what may wait for its commit."""
+        config, log = self._core.config, self._core.log
+        # A leader without a majority would otherwise collect proposals until its memory is used up.
+        full = (
+            self.uncommitted_bytes + size > config.max_uncommitted_bytes
+            or log.last_index - log.commit >= config.max_uncommitted_entries
+        )
+        if full:
+            self._core.outbox.refuse(key, RefusalReason.BUSY)
+        return full
+
+    def _append(self, kind: EntryType, data: bytes = b"", extensions: bytes = b"", appended_at: int = 0) -> Entry:
+        log = self._core.log
+        entry = Entry(log.last_index + 1, self.term, kind, data, extensions, appended_at)
+        log.append(entry)
+        self.uncommitted_bytes += len(data) + len(extensions)
+        return entry
+
+    def _accept(self, key: int, entry: Entry) -> None:
+        self._core.outbox.accepted.append(Accepted(key, entry.index, entry.term))
+
+    # --- membership ------------------------------------------------------------------------
+
+    def change(self, key: int, change: ChangeMembership) -> None:
+        """Make a membership change now or after those under way, or refuse it."""
+        if self._is_closed(key):
+            return
+        if len(self.waiting_changes) >= self._core.config.max_waiting_changes:
+            self._core.outbox.refuse(key, RefusalReason.CHANGE_PENDING)
+            return
+        self.waiting_changes.append((key, change))
+        self._make_changes()
+
+    def _make_changes(self) -> None:
+        # A change may be committed at once, in a cluster of one, or be refused: then the next one is due as well.
+        while self.waiting_changes and self._may_change():
+            key, change = self.waiting_changes.popleft()
+            # Again, because the last change may have removed this leader.
+            if not self._is_closed(key):
+                self._make_change(key, change)
+
+    def _may_change(self) -> bool:
+        """Whether the latest configuration is committed, an entry of this term as well, and no transfer runs."""
+        # The second condition is the correction of 2015 to thesis section 4.1.  Without it, changes of two leaders in a
+        # row can have majorities without a common server.
+        return self._core.membership.is_settled and self.has_committed and self.transfer is None
+
+    def _make_change(self, key: int, change: ChangeMembership) -> None:
+        core = self._core
+        latest = core.membership.latest_index
+        # The operator may have decided on the basis of a configuration that another change has replaced.
+        if change.prev_index not in (0, latest):
+            detail = f"configuration changed since {change.prev_index} (latest is {latest})"
+            core.outbox.refuse(key, RefusalReason.CONFIGURATION_CHANGED, detail)
+            return
+        try:
+            configuration = changed(core.membership.latest, change)
+        except ValueError as error:
+            core.outbox.refuse(key, RefusalReason.INVALID_CHANGE, str(error))
+            return
+        data = encode_configuration(configuration)
+        entry = self._append(EntryType.CONFIGURATION, data, appended_at=change.appended_at)
+        core.membership.append(entry.index, configuration)
+        self._accept(key, entry)
+        self._update_peers(core.now + _GRACE_TIMEOUTS * core.ticks.election_timeout)
+        # Entries and reads may have waited only for a voter that is gone now.
+        self._advance_commit()
+        self._confirm_reads()
+
+    def _update_peers(self, grace_until: int) -> None:
+        """Bring ``peers`` in line with the latest configuration; new servers get a new replication session.
+
+        Until ``grace_until``, or until it holds an entry, a new server counts as heard by the leader's lease.  Commits
+        and reads need real answers all the same.
+        """
+        known = self.peers
+        self.peers = {}
+        for server in self._core.membership.latest.servers:
+            if server.id != self._core.id:
+                self.peers[server.id] = self._session_with(server, known.get(server.id), grace_until)
+                self._removed.end(server.id)
+        for server_id, progress in known.items():
+            if server_id not in self.peers:
+                self._removed.begin(progress, self._core.membership.latest_index, grace_until)
+        self._voters = [progress for progress in self.peers.values() if progress.is_voter]
+        self._need_all()
+
+    def _need_all(self) -> None:
+        """No follower is spare until the next acknowledgement."""
+        for progress in self.peers.values():
+            progress.is_spare = False
+
+    def _mark_spares(self) -> None:
+        voters = self._core.membership.voters
+        # Commands are refused until the target of a transfer has all entries.
+        if self.transfer is None:
+            mark_spares(self._voters, majority(len(voters)) - (self._core.id in voters))
+
+    def _session_with(self, server: Server, known: Progress | None, grace_until: int) -> Progress:
+        # At another address another process answers, whose log may be empty: what is known of the old one is void.
+        if known is not None and known.server.address == server.address:
+            known.server = server
+            return known
+        core = self._core
+        progress = Progress(server, core.next_session(), core.log.last_index + 1, core.now)
+        # Its process may still be starting, and the leader that adds it must not step down for that.
+        progress.grace_until = grace_until
+        return progress
+
+    @property
+    def _is_leaving(self) -> bool:
+        """Whether this leader has no vote in the committed configuration; it steps down once that is applied."""
+        membership = self._core.membership
+        return membership.is_settled and self._core.id not in membership.voters
+
+    # --- transfer --------------------------------------------------------------------------
+
+    def start_transfer(self, key: int, proposal: TransferLeadership) -> None:
+        """Begin to transfer leadership, or refuse."""
+        if self._is_closed(key):
+            return
+        target = self._transfer_target(proposal.target)
+        if target is None:
+            detail = f"{proposal.target} is not another voter" if proposal.target else "there is no other voter"
+            self._core.outbox.refuse(key, RefusalReason.NO_TRANSFER_TARGET, detail)
+            return
+        self.transfer = Transfer(self._core, key, target.server.id)
+        self._need_all()
+        self._go_on_with_transfer()
+
+    def _transfer_target(self, named: ServerId | None) -> Progress | None:
+        if named is None:
+            return best_target(self._core, self.peers.values())
+        progress = self.peers.get(named)
+        return progress if progress is not None and progress.is_voter else None
+
+    def _go_on_with_transfer(self) -> None:
+        transfer = self.transfer
+        if transfer is not None:
+            transfer.go_on(self.peers[transfer.target], self._core.log.last_index)
+
+    def end_transfer(self, reason: RefusalReason) -> None:
+        """Give up a running transfer, if any, and accept proposals again."""
+        transfer, self.transfer = self.transfer, None
+        if transfer is not None:
+            self._core.outbox.refuse(transfer.key, reason)
+            self._make_changes()
+
+    def timeout_now_failed(self, peer: ServerId) -> None:
+        """The call with TimeoutNow to ``peer`` failed."""
+        if self.transfer is not None and self.transfer.target == peer:
+            self.transfer.call_failed()
+
+    # --- answers ---------------------------------------------------------------------------
+
+    def _progress(self, peer: ServerId, session: int) -> Progress | None:
+        """The follower's progress, unless ``session`` is from before it was removed and added again."""
+        progress = self.peers.get(peer) or self._removed.get(peer)
+        # Its disk may be another one since then, so an old acknowledgement would credit it with entries that it lacks.
+        return progress if progress is not None and progress.session == session else None
+
+    def append_answered(self, peer: ServerId, request: AppendEntries, response: AppendEntriesResponse) -> None:
+        """A follower answered an append in our term."""
+        progress = self._progress(peer, request.session)
+        if progress is None:
+            return
+        core = self._core
+        silence = core.now - progress.last_contact
+        if silence > core.pace.in_time:
+            self._heard_late(progress)
+        if silence > 2 * core.ticks.heartbeat_interval:
+            progress.retry_at = core.now  # it is back, so what has failed meanwhile may succeed now
+        progress.lost_call = False
+        progress.last_contact = core.now
+        # Also if the append was refused: the follower was in our term, which is all that a read needs.
+        progress.acked_round = max(progress.acked_round, request.round)
+        if request.is_heartbeat:
+            progress.heartbeats -= 1
+        else:
+            progress.returned(request, core.now)
+            self._update_match(progress, request, response)
+        if self.reads.are_unconfirmed:
+            self._confirm_reads()
+
+    def _heard_late(self, progress: Progress) -> None:
+        """Tell the pace how late the answer was, unless the reason may be a lost call or a process that is starting."""
+        if progress.is_voter and progress.match and not progress.lost_call:
+            self._core.pace.answered(self._core.now - progress.last_contact)
+
+    def _update_match(self, progress: Progress, request: AppendEntries, response: AppendEntriesResponse) -> None:
+        core = self._core
+        was_probe = request is progress.outstanding
+        if response.success:
+            # The match is what was sent, not response.last_log: that is the last index from before the append, and what
+            # lies after the request may conflict with our log.
+            # Only voters can commit anything.  Counting after the answers of 16 non-voters cost more than the entries.
+            if progress.matched(request.prev_log_index + len(request.entries), request) and progress.is_voter:
+                self._mark_spares()
+                self._advance_commit()
+                self._go_on_with_transfer()  # the target may have caught up just now
+            if self._removed.servers:
+                self._removed.acknowledged(progress.server.id, request)
+        elif progress.rejected(request, response.last_log, core.log.first_offered):
+            # Searching costs one round trip per attempt, so there is no pause as long as the requests differ.
+            if response.no_retry_backoff and asks_anew(core, progress, request, was_probe=was_probe):
+                progress.retry_at = core.now
+            else:
+                progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
+
+    def snapshot_answered(self, peer: ServerId, request: InstallSnapshot, response: InstallSnapshotResponse) -> None:
+        """A follower installed a snapshot, or refused it."""
+        progress = self._progress(peer, request.session)
+        if progress is None:
+            return
+        progress.lost_call = False
+        progress.last_contact = self._core.now
+        if not response.success:
+            self._fell_silent(progress, request)
+        elif progress.matched(request.snapshot.index, request) and progress.is_voter:
+            self._advance_commit()
+
+    def unanswered(self, peer: ServerId, request: AppendEntries | InstallSnapshot) -> None:
+        """A call failed or took too long."""
+        progress = self._progress(peer, request.session)
+        if progress is None:
+            return
+        progress.lost_call = True
+        if isinstance(request, InstallSnapshot):
+            self._fell_silent(progress, request)
+        elif request.is_heartbeat:
+            progress.heartbeats -= 1
+        else:
+            progress.returned(request, self._core.now)
+            self._fell_silent(progress, request)
+
+    def _fell_silent(self, progress: Progress, request: AppendEntries | InstallSnapshot) -> None:
+        if progress.fell_silent(request):
+            progress.back_off(self._core.now, self._core.ticks.heartbeat_timeout // 2)
+
+    def needed_from(self) -> Index:
+        """The oldest entry that a follower still needs, among those that answer.
+
+        The log is not compacted beyond it, within a bound.  If a snapshot takes longer to send than the next one to
+        make, the follower would otherwise need another snapshot each time.
+        """
+        core = self._core
+        # A dead server must not keep the log from being compacted; it will get a snapshot when it comes back.
+        heard = [p for p in self.peers.values() if core.now - p.last_contact <= core.pace.election_timeout]
+        return min((p.needed_from for p in heard), default=core.log.last_index + 1)
+
+    # --- commitment ------------------------------------------------------------------------
+
+    @property
+    def has_committed(self) -> bool:
+        """Whether an entry of this term is committed; only then is our commit index up to date (section 8)."""
+        return self._core.log.commit >= self.first_index
+
+    def written(self) -> None:
+        """A write to our own disk has finished."""
+        self._advance_commit()
+
+    def _advance_commit(self) -> None:
+        # Over the voters of the latest configuration, committed or not (section 6).  A leader that is leaving counts
+        # only the others.
+        index = committable([self._match(v) for v in self._core.membership.voters], self.first_index)
+        if index > self._core.log.commit:
+            self.uncommitted_bytes -= self._core.commit_to(index)
+            if self.waiting_changes:
+                self._make_changes()  # the commit may have settled the configuration
+
+    def _match(self, voter: ServerId) -> Index:
+        # Entries are sent before our own write has finished, so we count only what is on our disk (thesis 10.2.1).
+        return self._core.log.durable if voter == self._core.id else self.peers[voter].match
+
+    # --- reads -----------------------------------------------------------------------------
+
+    def _begin_reads(self) -> None:
+        # The round begins now: answers to older requests would not prove that we still lead (thesis section 6.4).
+        self.reads.begin(self._core.log.commit)
+        for progress in self.peers.values():
+            if progress.is_voter:
+                send_heartbeat(self._core, progress, self.reads.newest)
+        self._confirm_reads()  # a single voter needs no answer
+
+    def _confirm_reads(self) -> None:
+        confirmed = reached_by_majority([self._acked_round(v) for v in self._core.membership.voters])
+        for key, index in self.reads.confirm(confirmed):
+            self._core.outbox.reads.append(ReadReady(key, index))
+
+    def _acked_round(self, voter: ServerId) -> int:
+        return self.reads.newest if voter == self._core.id else self.peers[voter].acked_round
+
+    # --- time ------------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """Step down if this leader is of no use any more, send heartbeats, and end a transfer that takes too long."""
+        core = self._core
+        # Heartbeats do not need the disk, so the followers would never notice that it hangs.
+        if core.write_hangs and self._others_could_go_on():
+            self._name_successor()
+            core.step_down("its own disk has not finished a write for an election timeout")
+            return
+        # Behind a partition clients must not wait for a leader that can commit nothing (thesis section 6.2).
+        if not self._hears_quorum():
+            core.step_down("no majority of the voters has answered within the lease")
+            return
+        # Also while entries are sent: their answers wait for the follower's disk, those to heartbeats do not.
+        for progress in self.peers.values():
+            if core.now >= progress.heartbeat_at:
+                send_heartbeat(core, progress, self.reads.newest)
+        self._removed.tick(core.now)
+        if self.transfer is not None:
+            if self.transfer.is_late:
+                self.end_transfer(RefusalReason.TRANSFER_TIMEOUT)
+            else:
+                self._go_on_with_transfer()
+        self._leave_if_done()
+
+    def _others_could_go_on(self) -> bool:
+        """Whether the other voters are a majority by themselves, and one that answers appends.
+
+        If not, a new leader would do no better and would soon step down as well.  That is so for servers that share one
+        disk, and where the disks of two out of three hang.
+        """
+        core = self._core
+        longest = core.pace.election_timeout // 2
+        # A follower that installs a snapshot gets no appends, so nothing shows that its disk works.
+        healthy = {
+            p.server.id
+            for p in self.peers.values()
+            if p.mode is not Mode.SNAPSHOT and self._is_heard(p) and p.unanswered_for(core.now) < longest
+        }
+        return is_quorum(healthy, core.membership.voters)
+
+    def _hears_quorum(self) -> bool:
+        """Whether a majority of voters answered within the lease (thesis section 6.2)."""
+        core = self._core
+        # The leader's own id counts only if it is a voter: one that is leaving needs a majority of the others.
+        heard = [peer for peer, p in self.peers.items() if self._is_heard(p) or p.is_in_grace(core.now)]
+        return is_quorum([core.id, *heard], core.membership.voters)
+
+    def _is_heard(self, progress: Progress) -> bool:
+        return progress.last_contact >= self._core.now - self._core.pace.lease
+
+    def applied(self) -> None:
+        """The state machine has applied more entries."""
+        self._leave_if_done()
+
+    def _leave_if_done(self) -> None:
+        """Step down if this leader was removed or demoted, and all that was proposed to it has an answer."""
+        core, log = self._core, self._core.log
+        if not self._is_leaving or log.applied < core.membership.committed_index:
+            return
+        if self._leave_by is None:
+            self._leave_by = core.now + core.pace.election_timeout
+        # Entries after its removal are still under way.  Once they are committed, a follower has the whole log and can
+        # succeed at once.  But clients wait meanwhile, so there is a limit.
+        if log.applied == log.last_index or core.now >= self._leave_by:
+            self._name_successor()
+            core.step_down("it has no vote in the committed configuration")
+
+    def _name_successor(self) -> None:
+        """Let the best follower stand at once, so that the cluster need not wait for a timeout."""
+        successor = best_target(self._core, self.peers.values())
+        # If it lacks entries, it may lose its election.  Then the cluster waits for a timeout, as it would without it.
+        if successor is not None:
+            self._core.outbox.send(successor.server, TimeoutNow())
+
+    # --- way out ---------------------------------------------------------------------------
+
+    @property
+    def has_requests(self) -> bool:
+        """Whether :meth:`flush` would send anything."""
+        if self._can_begin_reads:
+            return True
+        core = self._core
+        # A loop instead of a generator, which takes longer: this is asked after every event.
+        for progress in self.peers.values():
+            if is_due(core, progress):
+                return True
+        return any(is_due(core, progress) for progress in self._removed.all()) if self._removed.servers else False
+
+    @property
+    def _can_begin_reads(self) -> bool:
+        return self.reads.can_begin and self.has_committed
+
+    def flush(self) -> None:
+        """Send everything that is due since the last call."""
+        # Reads first: the appends after them carry the number of their round, and confirm it as well.
+        if self._can_begin_reads:
+            self._begin_reads()
+        for progress in chain(self.peers.values(), self._removed.all()):
+            replicate(self._core, progress, self.reads.newest)
+
+    def resign(self) -> None:
+        """The role is lost: refuse everything that still waits."""
+        outbox = self._core.outbox
+        # Proposals that have become entries are not refused: the next leader may still commit them.
+        for key in self.reads.give_up():
+            outbox.refuse(key, RefusalReason.NOT_LEADER)
+        for key, _ in self.waiting_changes:
+            outbox.refuse(key, RefusalReason.NOT_LEADER)
+        if self.transfer is not None:
+            # A newer term means that another server stood, as the transfer intended.
+            if self._core.term > self.term:
+                outbox.done.append(Finished(self.transfer.key))
+            else:
+                outbox.refuse(self.transfer.key, RefusalReason.TRANSFER_ABORTED)

@@ -1,0 +1,115 @@
+"""Which configuration is in force: the latest one in the log, committed or not (section 6).
+
+A server cannot wait for the commit, because committing already needs the new majority.  So a truncation may take a
+configuration back, and the one before it is in force again.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from matchengine.replication.raft.configuration import decode_configuration, encode_configuration
+from matchengine.replication.raft.membership_rules import check_members
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, ServerId
+
+
+class Membership:
+    """The committed configuration and those that follow it in the log.
+
+    ``voters`` are those of the latest one.  ``latest_index`` and ``committed_index`` are the indexes of the entries
+    with these configurations (0: none).
+    """
+
+    __slots__ = ("_history", "latest", "latest_index", "voters")
+
+    def __init__(self, restored: Restored) -> None:
+        snapshot = restored.snapshot
+        self.reset(
+            snapshot.configuration_index if snapshot else 0, snapshot.configuration if snapshot else Configuration()
+        )
+        start = snapshot.index if snapshot else 0
+        for entry in restored.entries:
+            # The snapshot has the latest configuration up to its end already.
+            if entry.type is EntryType.CONFIGURATION and entry.index > start:
+                self.append(entry.index, decode_configuration(entry.data))
+
+    def reset(self, index: Index, configuration: Configuration) -> None:
+        """Begin anew with the configuration of a snapshot."""
+        #: The committed configuration first, then those that may still be truncated.
+        self._history: deque[tuple[Index, Configuration]] = deque([(index, configuration)])
+        self._choose_latest()
+
+    def append(self, index: Index, configuration: Configuration) -> None:
+        """The log has a new configuration at ``index``, which is in force at once."""
+        self._history.append((index, configuration))
+        self._choose_latest()
+
+    def truncate_from(self, index: Index) -> None:
+        """The log lost ``index`` and all after it."""
+        # The first one always stays: it is committed, or the only one that is known.
+        while len(self._history) > 1 and self._history[-1][0] >= index:
+            self._history.pop()
+        self._choose_latest()
+
+    def commit(self, index: Index) -> None:
+        """Everything up to ``index`` is committed."""
+        # A committed configuration is never truncated, so those before it cannot come into force again.
+        while len(self._history) > 1 and self._history[1][0] <= index:
+            self._history.popleft()
+
+    def _choose_latest(self) -> None:
+        self.latest_index, self.latest = self._history[-1]
+        self.voters = self.latest.voters()
+
+    @property
+    def committed(self) -> Configuration:
+        """The newest configuration known to be committed."""
+        return self._history[0][1]
+
+    @property
+    def committed_index(self) -> Index:
+        """The index of its entry."""
+        return self._history[0][0]
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the latest configuration is committed."""
+        return len(self._history) == 1
+
+    def knows(self, server_id: ServerId) -> bool:
+        """Whether this id is a member; True for any id while this server has no configuration."""
+        # A new server cannot tell members from strangers until it has received a log or a snapshot.
+        return not self.latest.servers or self.latest.get(server_id) is not None
+
+    def at(self, address: str) -> ServerId:
+        """The id of the member at ``address``, or ``""``."""
+        return next((server.id for server in self.latest.servers if server.address == address), "")
+
+    def may_stand(self, server_id: ServerId) -> bool:
+        """Whether this id may stand for election: it is a voter in one of the last two configurations.
+
+        The latest one may never be committed.  If only that one counted, neither the servers that have it nor those
+        that lack it might be able to win (thesis section 4.2.2).  Two are enough: a leader appends a change only after
+        the one before it is committed.
+        """
+        return any(self._history[at][1].is_voter(server_id) for at in range(-min(2, len(self._history)), 0))
+
+
+def configurations_in(entries: tuple[Entry, ...]) -> list[tuple[Index, Configuration]]:
+    """The configurations among ``entries``; raises ValueError if one is malformed or breaks a rule for members.
+
+    Entries are passed on byte for byte, and HashiCorp Raft crashes on configurations that this decoder accepts.  So
+    only the exact bytes that it writes itself are valid.
+    """
+    return [(e.index, _configuration_in(e)) for e in entries if e.type is EntryType.CONFIGURATION]
+
+
+def _configuration_in(entry: Entry) -> Configuration:
+    configuration = decode_configuration(entry.data)
+    try:
+        check_members(configuration)
+    except ValueError as error:
+        raise ValueError(f"entry {entry.index}: {error}") from None
+    if encode_configuration(configuration) != entry.data:
+        raise ValueError(f"entry {entry.index}: the configuration is not encoded as HashiCorp Raft encodes it")
+    return configuration

@@ -1,0 +1,230 @@
+"""What a leader knows about one follower: how far its log matches, and what is in flight to it.
+
+Rules of this file.  ``match`` never falls within a session.  In PROBE at most one append is unanswered; in REPLICATE
+appends follow each other without waiting, within a window; in SNAPSHOT one snapshot is in flight and nothing else but
+heartbeats.
+
+    from       event                                          to
+    PROBE      an append is sent (sent)                       PROBE, with an outstanding request
+    PROBE      a snapshot is sent (sent_snapshot)             SNAPSHOT
+    PROBE      an append is acknowledged (matched)            REPLICATE
+    PROBE      refused, unanswered, no snapshot fits          PROBE, nothing is sent before ``retry_at``
+    REPLICATE  an append is sent (sent)                       REPLICATE, with less room in the window
+    REPLICATE  refused, unanswered (rejected, fell_silent)    PROBE
+    REPLICATE  the next entry is compacted away               SNAPSHOT (sent_snapshot) or PROBE (fell_behind)
+    SNAPSHOT   installed (matched)                            REPLICATE
+    SNAPSHOT   unanswered or refused (fell_silent)            PROBE, nothing is sent before ``retry_at``
+
+Every request that is sent removes the reason why it was due, and every wait has a deadline.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from matchengine.replication.raft.match_search import MatchSearch
+from matchengine.replication.raft.messages import AppendEntries, InstallSnapshot
+from matchengine.replication.raft.types import Index, Server, Suffrage
+
+
+class Mode(IntEnum):
+    """How the follower is being replicated to."""
+
+    #: It is not known where the logs agree, or an answer was lost.  One append at a time, and only its own answer moves
+    #: ``next``: answers to older appends would move it back again and again.
+    PROBE = 0
+    #: The logs agree up to ``match``.  ``next`` runs ahead of it by what is in flight, on the assumption that all of it
+    #: will be acknowledged; the first refusal or lost answer ends that.
+    REPLICATE = 1
+    #: The entries that the follower needs are compacted away.  Appends would be refused until the snapshot is
+    #: installed.
+    SNAPSHOT = 2
+
+
+class Progress:
+    """One follower's replication session.  Times are in ticks."""
+
+    __slots__ = (
+        "_unanswered_since",
+        "acked_round",
+        "append_gap",
+        "failures",
+        "grace_until",
+        "heartbeat_at",
+        "heartbeats",
+        "inflight_bytes",
+        "inflight_requests",
+        "is_spare",
+        "last_append",
+        "last_contact",
+        "lost_call",
+        "match",
+        "may_have_applied",
+        "mode",
+        "next",
+        "outstanding",
+        "retry_at",
+        "search",
+        "sent_commit",
+        "server",
+        "session",
+    )
+
+    def __init__(self, server: Server, session: int, next_index: Index, now: int) -> None:
+        self.server = server
+        #: Tags every request, so that answers to an earlier membership of the same server are told apart.
+        self.session = session
+        #: The follower holds our log durably up to here.  ``next`` is greater, unless a search goes back because the
+        #: follower has lost entries.
+        self.match: Index = 0
+        #: The next append begins here.
+        self.next = next_index
+        self.mode = Mode.PROBE
+        #: Under way in PROBE only, also while a snapshot is tried.
+        self.search = MatchSearch()
+        #: The probe or snapshot that is in flight; in PROBE only its answer moves ``next`` back.
+        self.outstanding: AppendEntries | InstallSnapshot | None = None
+        #: The window: appends in flight, without heartbeats.
+        self.inflight_requests = 0
+        self.inflight_bytes = 0
+        self._unanswered_since = now
+        #: The highest commit index sent in this session; 0 when the follower may not have received it.
+        self.sent_commit: Index = 0
+        #: When the last append was sent, and how long after the one before.
+        self.last_append = now
+        self.append_gap = 0
+        #: Whether other voters are ahead and make a majority (see ``lag.py``).
+        self.is_spare = False
+        self.last_contact = now
+        #: Whether a call failed since the last answer: then the time between two answers says nothing.
+        self.lost_call = False
+        #: A server that was just added counts as heard until then, although it has not answered yet.
+        self.grace_until = now
+        #: The newest read round that the follower has confirmed (see ``reads.py``).
+        self.acked_round = 0
+        #: Heartbeats in flight, and when the next one is due.
+        self.heartbeats = 0
+        self.heartbeat_at = now
+        #: Failed attempts since the last success; the wait before ``retry_at`` doubles with each.
+        self.failures = 0
+        self.retry_at = now
+        #: Upper bound of what it has applied: committed when the session began, or acknowledged in this session.
+        self.may_have_applied = next_index - 1
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether the follower votes and counts for commitment."""
+        return self.server.suffrage is Suffrage.VOTER
+
+    def is_in_grace(self, now: int) -> bool:
+        """Whether the follower was added so recently that its silence means nothing yet."""
+        return now < self.grace_until and not self.match
+
+    @property
+    def needed_from(self) -> Index:
+        """The first entry that the follower will need after a snapshot in flight, if any, is installed."""
+        if isinstance(self.outstanding, InstallSnapshot):
+            return self.outstanding.snapshot.index + 1
+        return self.match + 1
+
+    # --- requests --------------------------------------------------------------------------
+
+    def sent(self, request: AppendEntries, now: int) -> None:
+        """``request`` was sent; in REPLICATE the next one continues after it."""
+        if not self.inflight_requests:
+            self._unanswered_since = now
+        self.inflight_requests += 1
+        self.inflight_bytes += _bytes_of(request)
+        self.sent_commit = max(self.sent_commit, request.leader_commit)
+        self.append_gap = now - self.last_append
+        self.last_append = now
+        if self.mode is Mode.REPLICATE:
+            self.next += len(request.entries)
+        else:
+            self.outstanding = request
+
+    def sent_snapshot(self, request: InstallSnapshot) -> None:
+        """A snapshot was sent."""
+        self.mode = Mode.SNAPSHOT
+        self.outstanding = request
+
+    def returned(self, request: AppendEntries, now: int) -> None:
+        """``request`` is no longer in flight: it was answered, or the call failed."""
+        self._unanswered_since = now
+        self.inflight_requests -= 1
+        self.inflight_bytes -= _bytes_of(request)
+
+    def unanswered_for(self, now: int) -> int:
+        """For how many ticks appends have been in flight without an answer; 0 when none is."""
+        return now - self._unanswered_since if self.inflight_requests else 0
+
+    # --- outcomes --------------------------------------------------------------------------
+
+    def matched(self, index: Index, request: AppendEntries | InstallSnapshot) -> bool:
+        """The follower holds our log up to ``index``; returns whether that is news."""
+        if self.mode is not Mode.REPLICATE:
+            self.search.finish()
+            # In SNAPSHOT late answers to appends may still arrive; only the snapshot's own one ends it.
+            if request is self.outstanding or self.mode is Mode.PROBE:
+                self.outstanding = None
+                self.mode = Mode.REPLICATE
+        is_news = index > self.match
+        # A repeated snapshot proves nothing: if the follower keeps refusing what follows it, the wait has to grow.
+        if is_news or isinstance(request, AppendEntries):
+            self.failures = 0
+        self.next = max(self.next, index + 1)
+        self.may_have_applied = max(self.may_have_applied, index)
+        if not is_news:
+            return False
+        self.match = index
+        return True
+
+    def rejected(self, request: AppendEntries, last_log: Index, first_offered: Index) -> bool:
+        """The log did not match before ``request``; returns whether the answer still mattered.
+
+        ``last_log`` is the follower's last index and ``first_offered`` the oldest entry that we can send.
+        """
+        is_probe = request is self.outstanding
+        # A refused older append is void in PROBE and SNAPSHOT, and if the follower has acknowledged more since.
+        if not is_probe and (self.mode is not Mode.REPLICATE or request.prev_log_index < self.match):
+            return False
+        self.outstanding = None
+        self.mode = Mode.PROBE
+        # A server cannot have applied more than its log holds.
+        self.may_have_applied = min(self.may_have_applied, last_log)
+        self.next = self.search.refused(request.prev_log_index, last_log, self.match, first_offered)
+        if not is_probe:
+            # An acknowledgement may have overtaken this answer.  Only the answer to a probe that is sent from now on
+            # shows whether the follower has lost entries that it acknowledged.
+            self.next = max(self.next, self.match + 1)
+        self.sent_commit = 0
+        return True
+
+    def fell_silent(self, request: AppendEntries | InstallSnapshot) -> bool:
+        """``request`` got no answer; returns whether it is still relevant."""
+        # In PROBE and SNAPSHOT, older appends are given up already, so their loss changes nothing.
+        if request is not self.outstanding and self.mode is not Mode.REPLICATE:
+            return False
+        self.outstanding = None
+        if self.mode is Mode.REPLICATE:
+            # Everything sent after the lost request will be refused.
+            self.next = self.match + 1
+        self.mode = Mode.PROBE
+        self.sent_commit = 0
+        return True
+
+    def fell_behind(self) -> None:
+        """The entry at ``next`` is compacted away, and no snapshot may be sent yet."""
+        if self.mode is Mode.REPLICATE:
+            self.mode = Mode.PROBE
+            self.next = self.match + 1
+            self.sent_commit = 0
+
+    def back_off(self, now: int, longest: int) -> None:
+        """Wait before the next try: one tick, then twice as long each time, up to ``longest`` ticks."""
+        self.retry_at = now + min(1 << min(self.failures, 16), max(longest, 1))
+        self.failures += 1
+
+
+def _bytes_of(request: AppendEntries) -> int:
+    return sum([len(entry.data) + len(entry.extensions) for entry in request.entries]) if request.entries else 0

@@ -1,0 +1,66 @@
+"""Servers that were removed, to which the leader replicates until they know it.
+
+A server that knows that its removal is committed does not stand for election.  One that does not know it would ask for
+votes for ever.
+
+Rules of this file.  These servers are not members: they do not count for commits, reads or the lease.  Replication to
+one ends when it holds the entry of its removal and knows that it is committed, or at its deadline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from matchengine.replication.raft.messages import AppendEntries
+from matchengine.replication.raft.progress import Mode, Progress
+from matchengine.replication.raft.types import Index, ServerId
+
+
+class _Removed(msgspec.Struct, frozen=True, gc=False):
+    """``removal`` is the index of the entry that removes the server."""
+
+    progress: Progress
+    removal: Index
+    until: int
+
+
+class RemovedServers:
+    """The removed servers that do not know it yet, by id.  Times are in ticks."""
+
+    __slots__ = ("servers",)
+
+    def __init__(self) -> None:
+        self.servers: dict[ServerId, _Removed] = {}
+
+    def begin(self, progress: Progress, removal: Index, until: int) -> None:
+        """Continue to replicate to a removed server up to the entry ``removal``, unless it is far behind."""
+        # It may ask for votes then, but the members ignore that (see ``voting.py``).
+        if progress.mode is Mode.REPLICATE:
+            self.servers[progress.server.id] = _Removed(progress, removal, until)
+
+    def get(self, server_id: ServerId) -> Progress | None:
+        """The progress of a removed server, or None."""
+        removed = self.servers.get(server_id)
+        return None if removed is None else removed.progress
+
+    def all(self) -> Iterable[Progress]:
+        """The servers to replicate to beside the members."""
+        return [removed.progress for removed in self.servers.values()] if self.servers else ()
+
+    def acknowledged(self, server_id: ServerId, request: AppendEntries) -> None:
+        """A removed server acknowledged ``request``, so it knows the commit index in it."""
+        removed = self.servers.get(server_id)
+        # A follower commits only what it holds, so the commit index in the request is not enough by itself.
+        if removed is not None and min(request.leader_commit, removed.progress.match) >= removed.removal:
+            del self.servers[server_id]
+
+    def end(self, server_id: ServerId) -> None:
+        """The server is a member again."""
+        self.servers.pop(server_id, None)
+
+    def tick(self, now: int) -> None:
+        """Drop the servers whose deadline has passed."""
+        if self.servers:
+            self.servers = {i: removed for i, removed in self.servers.items() if now < removed.until}

@@ -1,0 +1,129 @@
+"""The core's settings, and the two timing profiles."""
+
+from __future__ import annotations
+
+import msgspec
+
+from matchengine.replication.raft.types import MAX_ENTRY_BYTES, ServerId
+
+
+class Timing(msgspec.Struct, frozen=True):
+    """Timeouts in milliseconds; those for elections are drawn at random from [t, 2t)."""
+
+    name: str
+    #: The time between two calls of ``tick()``.
+    tick_ms: int
+    heartbeat_interval_ms: int
+    #: A follower stands for election after this time without a leader, and a candidate again after the next one.
+    heartbeat_timeout_ms: int
+    election_timeout_ms: int
+    #: A leader steps down if a majority has not answered for so long.  Not above the heartbeat timeout, so that it is
+    #: gone when its followers elect another one.
+    leader_lease_timeout_ms: int
+    #: A new commit index is sent after this time, if no entries carry it before.
+    commit_interval_ms: int
+
+
+class Ticks(msgspec.Struct, frozen=True):
+    """The timing profile in ticks, rounded up."""
+
+    heartbeat_interval: int
+    heartbeat_timeout: int
+    election_timeout: int
+    lease: int
+    commit_interval: int
+
+    @classmethod
+    def of(cls, timing: Timing) -> Ticks:
+        """Convert a profile."""
+        return cls(
+            *(
+                -(-ms // timing.tick_ms)
+                for ms in (
+                    timing.heartbeat_interval_ms,
+                    timing.heartbeat_timeout_ms,
+                    timing.election_timeout_ms,
+                    timing.leader_lease_timeout_ms,
+                    timing.commit_interval_ms,
+                )
+            )
+        )
+
+
+#: For clusters of this engine on one machine or one local network.
+FAST = Timing("fast", 10, 40, 200, 200, 200, 10)
+#: HashiCorp Raft's defaults, for clusters that have its nodes as well.
+HASHICORP = Timing("hashicorp", 10, 100, 1000, 1000, 500, 50)
+PROFILES = {FAST.name: FAST, HASHICORP.name: HASHICORP}
+
+
+class RaftConfig(msgspec.Struct, frozen=True):
+    """One server's settings; most bounds are on entries or requests, and on bytes."""
+
+    id: ServerId
+    address: str
+    timing: Timing = FAST
+    #: One append.  A follower's disk syncs once for it, so larger ones cost fewer syncs and more latency.
+    max_append_entries: int = 64
+    max_append_bytes: int = 1024 * 1024
+    #: Unanswered appends per follower.
+    max_inflight_requests: int = 32
+    max_inflight_bytes: int = 8 * 1024 * 1024
+    #: While so many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
+    max_partial_requests: int = 1
+    #: While small appends follow each other closely, work for which no commit waits is put off for up to so many ticks,
+    #: and then done together; ``lag.py`` lists it.  Entries of more bytes are never put off.
+    max_lag_ticks: int = 0
+    max_lag_bytes: int = 32 * 1024
+    #: What ``propose`` accepts beyond the commit index.
+    max_uncommitted_entries: int = 64 * 1024
+    max_uncommitted_bytes: int = 64 * 1024 * 1024
+    max_entry_bytes: int = MAX_ENTRY_BYTES
+    max_waiting_changes: int = 16
+    #: What may wait for the state machine before no more is accepted from a leader.
+    max_unapplied_entries: int = 64 * 1024
+    max_unapplied_bytes: int = 64 * 1024 * 1024
+    #: What stays in the log after a snapshot for followers that lag a little.
+    trailing_entries: int = 10240
+    trailing_bytes: int = 8 * 1024 * 1024
+    #: The same for a follower that is catching up; it has to outlast the time that a snapshot takes to be installed.
+    max_trailing_bytes: int = 48 * 1024 * 1024
+
+    def __post_init__(self) -> None:
+        if not self.id:
+            raise ValueError("id: '' is empty; a server needs an id")
+        if not self.address:
+            raise ValueError("address: '' is empty; peers must be able to reach this server")
+        t = self.timing
+        for name in Timing.__struct_fields__[1:]:
+            _check_at_least(1, f"timing.{name}", getattr(t, name))
+        for name in self.__struct_fields__[3:]:
+            # Nothing has to stay after a snapshot, or to lag.  Any other bound of 0 would let nothing through.
+            _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
+        # With longer ticks, half a heartbeat timeout may be 0 ticks.  Then the commit index would always be due again.
+        if t.tick_ms > t.heartbeat_interval_ms:
+            raise ValueError(
+                f"timing.tick_ms: {t.tick_ms} is above the heartbeat interval of {t.heartbeat_interval_ms}"
+            )
+        # A single lost heartbeat must not begin an election.
+        if t.heartbeat_timeout_ms < 2 * t.heartbeat_interval_ms:
+            raise ValueError(
+                f"timing.heartbeat_timeout_ms: {t.heartbeat_timeout_ms} is below twice the "
+                f"heartbeat interval of {t.heartbeat_interval_ms}"
+            )
+        # An election takes longer than a heartbeat, because votes are written to disk.
+        if t.election_timeout_ms < t.heartbeat_timeout_ms:
+            raise ValueError(
+                f"timing.election_timeout_ms: {t.election_timeout_ms} is below the heartbeat "
+                f"timeout of {t.heartbeat_timeout_ms}"
+            )
+        if t.leader_lease_timeout_ms > t.heartbeat_timeout_ms:
+            raise ValueError(
+                f"timing.leader_lease_timeout_ms: {t.leader_lease_timeout_ms} is above the "
+                f"heartbeat timeout of {t.heartbeat_timeout_ms}"
+            )
+
+
+def _check_at_least(lowest: int, name: str, value: int) -> None:
+    if value < lowest:
+        raise ValueError(f"{name}: {value} is below {lowest}")

@@ -1,0 +1,51 @@
+"""Transferring leadership (thesis section 3.10).
+
+The leader stops accepting proposals, replicates until the target has its whole log, and sends it TimeoutNow.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from matchengine.replication.raft.core import Core
+from matchengine.replication.raft.messages import TimeoutNow
+from matchengine.replication.raft.progress import Progress
+from matchengine.replication.raft.types import Index, ServerId
+
+
+class Transfer:
+    """One running transfer.  The leadership owns it, so none can be left over from an earlier term."""
+
+    __slots__ = ("_asked_at", "_core", "deadline", "key", "target")
+
+    def __init__(self, core: Core, key: int, target: ServerId) -> None:
+        self._core = core
+        #: When TimeoutNow was sent; -1 while it has to be sent.
+        self._asked_at = -1
+        self.key = key
+        self.target = target
+        # About as long as an election takes; then clients are served again (thesis section 3.10).
+        self.deadline = core.now + core.pace.election_timeout
+
+    def go_on(self, progress: Progress, last_index: Index) -> None:
+        """Send TimeoutNow once the target holds the whole log; again on the next tick if the call failed."""
+        # With fewer entries it would lose the election that it is asked to hold (section 5.4.1).
+        if progress.match == last_index and self._asked_at < 0:
+            self._asked_at = self._core.now
+            self._core.outbox.send(progress.server, TimeoutNow())
+
+    def call_failed(self) -> None:
+        """The call to the target failed."""
+        self._asked_at = -1
+
+    @property
+    def is_late(self) -> bool:
+        """Whether an election timeout has passed; proposals must not be refused any longer."""
+        return self._core.now >= self.deadline
+
+
+def best_target(core: Core, peers: Iterable[Progress]) -> Progress | None:
+    """The voter with the longest match among those that answer, otherwise among all; None without a voter."""
+    voters = [p for p in peers if p.is_voter]
+    # A server that has just died may be the furthest ahead.  Choosing it would cost a whole timeout.
+    return max(voters, key=lambda p: (core.now - p.last_contact <= core.pace.lease, p.match), default=None)

@@ -1,0 +1,462 @@
+"""Applies committed entries to the state machine, and takes and restores its snapshots.
+
+A machine's ``snapshot`` and ``restore``, and examinations of it, may take seconds.  They run on the worker, and newly
+committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk.
+
+An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
+waits for the end of the command, except a restore, which abandons it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+from typing import Any, Final, NamedTuple, TypeVar
+
+from matchengine.errors import BusyError, NothingNewError, RefusedError
+from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.contracts.state_machine import (
+    Execution,
+    Expanding,
+    Interruptible,
+    StateMachine,
+    answers_of,
+    bytes_to_copy,
+)
+from matchengine.replication.raft.configuration import decode_configuration
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
+from matchengine.replication.replica.contracts import Worker
+from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.replication.replica.waiting_reads import WaitingReads
+from matchengine.replication.replica.warm_memory import PIECE_BYTES, warm_memory
+from matchengine.replication.storage.contracts import SnapshotStore
+from matchengine.util.answers import Answer
+
+OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
+T = TypeVar("T")
+
+_NOT_COMMANDS: Final = b""
+#: Entries are executed together until their answers have so many bytes, which takes some milliseconds: each of them may
+#: do as much as fits into one step.
+_ANSWER_BYTES: Final = 4 * 1024 * 1024
+#: A byte of an expanded command counts as so many of them, because the core's bound on a batch sees only its block.
+#: That makes 14 full batches of orders.  With 5, bundles and appends are so small that the throughput falls by a tenth.
+_EXPANDED_WEIGHT: Final = 4
+
+
+class _Begun(NamedTuple):
+    """Entries, the first of which is being executed in steps."""
+
+    execution: Execution
+    entries: tuple[Entry, ...]
+
+
+class _Look(NamedTuple):
+    """An examination; ``behind`` is the last entry that was waiting before it."""
+
+    look: Callable[[], Any]
+    done: Settle[Any]
+    behind: Index = 0
+
+
+class Applier:
+    """Keeps one state machine.
+
+    ``on_applied(entries, results, index)`` is called after each batch, and without entries after each restore.
+    ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
+    With ``on_due``, snapshots are not taken by the policy: ``on_due()`` is called once for each that is due.
+    """
+
+    def __init__(
+        self,
+        machine: StateMachine,
+        snapshot: SnapshotMeta | None,
+        *,
+        worker: Worker,
+        snapshots: SnapshotStore,
+        policy: SnapshotPolicy,
+        on_applied: OnApplied,
+        on_snapshot: Callable[[SnapshotMeta], None],
+        on_error: Callable[[Exception], None],
+        on_more: Callable[[], None],
+        on_due: Callable[[], None] | None = None,
+    ) -> None:
+        self._machine = machine
+        self._interruptible = machine if isinstance(machine, Interruptible) else None
+        self._expanded_size = machine.expanded_size if isinstance(machine, Expanding) else lambda _: 0
+        self._worker = worker
+        self._snapshots = snapshots
+        self._policy = policy
+        self._on_applied = on_applied
+        self._on_snapshot = on_snapshot
+        self._on_error = on_error
+        self._on_more = on_more
+        self._on_due = on_due
+        self._due_told = False
+        self._queue: deque[tuple[Entry, ...]] = deque()
+        self._begun: _Begun | None = None
+        #: Set between the end of a long command and the next call of :meth:`go_on`.
+        self._pausing = False
+        self._more_asked = False
+        self._looks: deque[_Look] = deque()
+        self._reads = WaitingReads()
+        #: Whether the worker is getting the memory for the next snapshot, and whether it has done so.
+        self._warming = False
+        self._is_warm = False
+        self._capturing = False
+        self._persisting = False
+        self._stopped = False
+        self._asked: list[Done] = []
+        self._served: list[Done] = []
+        self._examiners: dict[int, Settle[Any]] = {}
+        self._examinations = count(1)
+        self.restoring = False
+        #: The snapshot that is being restored, or was last.
+        self._restored: SnapshotMeta | None = None
+        self.applied: Index = 0
+        self._applied_term: Term = 0
+        self._configuration = Configuration()
+        self._configuration_index: Index = 0
+        self._entries_since_snapshot = 0
+        self._bytes_since_snapshot = 0
+        self._due_bytes = policy.bytes
+        self._head_start = policy.head_start
+        if snapshot is not None:
+            self._start_restore(snapshot)
+
+    def stop(self, error: Exception) -> None:
+        """Stop applying; all waiting callbacks get ``error``."""
+        self._stopped = True
+        self._queue.clear()
+        self._begun = None
+        looks = [look.done for look in self._looks]
+        waiting: list[Settle[Any]] = [*self._served, *self._asked, *self._examiners.values(), *looks]
+        self._asked, self._served, self._examiners = [], [], {}
+        self._looks.clear()
+        for done in waiting:
+            done(Failure(error))
+        self._reads.fail(Failure(error))
+
+    # --- applying --------------------------------------------------------------------------
+
+    def apply(self, entries: tuple[Entry, ...]) -> None:
+        """Apply committed entries now, or after the work that is in progress."""
+        if self._begun is not None or self._queue or self._pausing or self._stands_still:
+            self._queue.append(entries)
+            self._ask_for_more()
+        else:
+            self._apply(entries)
+
+    def go_on(self) -> None:
+        """Do the next step of the waiting work."""
+        self._more_asked = False
+        if self._begun is not None:
+            self._execute(self._begun.entries, self._begun.execution)
+        elif self._pausing:
+            self._pausing = False
+        elif self._queue and not self._stands_still:
+            self._apply(self._queue.popleft())
+        self._ask_for_more()
+
+    @property
+    def has_more(self) -> bool:
+        """Whether :meth:`go_on` has something to do."""
+        return self._begun is not None or self._pausing or (bool(self._queue) and not self._stands_still)
+
+    @property
+    def is_executing(self) -> bool:
+        """Whether a command has been executed in part."""
+        return self._begun is not None
+
+    @property
+    def is_readable(self) -> bool:
+        """Whether the state is that of :attr:`applied`: no command is half executed, and no restore is running."""
+        return self._begun is None and not self.restoring and not self._stopped  # a stop may leave half a command
+
+    def _ask_for_more(self) -> None:
+        if self.has_more and not self._more_asked:
+            self._more_asked = True
+            self._on_more()
+
+    def _apply(self, entries: tuple[Entry, ...]) -> None:
+        if self._interruptible is not None:
+            self._execute(entries)
+            return
+        commands = [e for e in entries if e.type is EntryType.COMMAND]
+        try:
+            results = answers_of(self._machine, commands) if commands else ()
+        except Exception as error:  # noqa: BLE001 - after any error the state may differ from the other replicas'
+            self._on_error(error)
+            return
+        self._passed(entries, _with_gaps(entries, commands, results))
+
+    def _execute(self, entries: tuple[Entry, ...], execution: Execution | None = None) -> None:
+        """Execute entries until one needs another step, or all together have done much.
+
+        ``execution`` is that of the first, if it has begun.  Only that one is finished then.
+        """
+        assert self._interruptible is not None
+        begin, results, is_paused = self._interruptible.begin, list[Answer](), False
+        room = _ANSWER_BYTES if execution is None else 0
+        try:
+            for entry in entries:
+                if entry.type is not EntryType.COMMAND:
+                    results.append(_NOT_COMMANDS)
+                    continue
+                execution = begin(entry) if execution is None else execution
+                chunks = execution.step()
+                if chunks is None:
+                    break
+                execution = None
+                results.append(chunks[0] if len(chunks) == 1 else chunks)
+                room -= sum(map(len, chunks)) + _EXPANDED_WEIGHT * self._expanded_size(entry)
+                if room <= 0:
+                    is_paused = True
+                    break
+        except Exception as error:  # noqa: BLE001 - as in _apply
+            self._on_error(error)
+            return
+        if is_paused or execution is not None:
+            entries = self._interrupted(entries, len(results), execution)
+        if results:
+            self._passed(entries, results)
+
+    def _interrupted(self, entries: tuple[Entry, ...], count: int, execution: Execution | None) -> tuple[Entry, ...]:
+        """Return the first ``count`` entries, which are done, and keep the others for :meth:`go_on`."""
+        rest = entries[count:]
+        self._begun = None if execution is None else _Begun(execution, rest)
+        if execution is None:
+            self._pause_before(rest)
+        self._ask_for_more()
+        return entries[:count]
+
+    def _pause_before(self, rest: tuple[Entry, ...]) -> None:
+        """Release the waiting reads before the next command, which may be a long one again."""
+        self._pausing = True
+        if rest:
+            self._queue.appendleft(rest)
+
+    def _passed(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
+        self._note(entries)
+        self._tell_applied(entries, results)
+        while self._looks and self._begun is None and self._looks[0].behind <= self.applied:
+            self._examine(self._looks.popleft())
+        self._snapshot_if_due()
+
+    def _tell_applied(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
+        self._on_applied(entries, results, self.applied)
+        if self.is_readable:  # otherwise reads would see a half-executed command
+            self._reads.release(self.applied)
+
+    def _note(self, entries: tuple[Entry, ...]) -> None:
+        for entry in entries:
+            if entry.type is EntryType.CONFIGURATION:
+                self._configuration = decode_configuration(entry.data)
+                self._configuration_index = entry.index
+            self._bytes_since_snapshot += entry.size
+        self._entries_since_snapshot += len(entries)
+        self.applied = entries[-1].index
+        self._applied_term = entries[-1].term
+
+    @property
+    def _stands_still(self) -> bool:
+        """Whether the worker uses the machine, so that no entry may be applied."""
+        return self.restoring or self._capturing or bool(self._examiners)
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def wait_applied(self, index: Index, done: Done) -> None:
+        """Done with the applied index when it has reached ``index`` and the machine is readable."""
+        if self.applied >= index and self.is_readable:
+            done(Outcome(self.applied))
+        else:
+            self._reads.add(index, done)
+
+    @property
+    def awaited(self) -> Index:
+        """The highest index that a read waits for, or 0."""
+        return self._reads.furthest
+
+    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``look()`` on the worker; done with the applied index and the result.  Entries wait meanwhile."""
+        if self.restoring:
+            done(Failure(_being_replaced()))
+        elif self._queue:
+            # Behind all entries that wait already, or each batch of them would wait for readers who take turns.
+            self._looks.append(_Look(look, done, self._queue[-1][-1].index))
+        elif self._begun is not None:
+            self._looks.append(_Look(look, done))
+        else:
+            self._examine(_Look(look, done))
+
+    def _examine(self, asked: _Look) -> None:
+        number, index = next(self._examinations), self.applied
+        self._examiners[number] = asked.done
+
+        def looked(found: object) -> None:
+            if self._examiners.pop(number, None) is not None:
+                asked.done(found if isinstance(found, Failure) else (index, found))
+                self._ask_for_more()
+
+        self._worker.run(asked.look, looked)
+
+    # --- taking a snapshot -----------------------------------------------------------------
+
+    @property
+    def has_news(self) -> bool:
+        """Whether anything was applied since the last snapshot."""
+        return self._entries_since_snapshot > 0
+
+    def take_snapshot(self, done: Done) -> None:
+        """Take a snapshot as soon as possible; during a restore, done with the index of the restored one."""
+        if self.restoring:
+            self._asked.append(done)
+        elif not self.has_news:
+            done(Failure(NothingNewError()))
+        else:
+            self.capture(done)
+
+    def capture(self, done: Done) -> None:
+        """Take a snapshot as soon as possible, even if nothing was applied since the last one."""
+        self._asked.append(done)
+        self._begin_snapshot()
+
+    def _snapshot_if_due(self) -> None:
+        entries, part = self._policy.entries, 1 - self._head_start
+        due = self._entries_since_snapshot >= entries * part or self._bytes_since_snapshot >= self._due_bytes * part
+        if self._asked or (due and self._on_due is None):
+            self._begin_snapshot()
+        elif due and self._on_due is not None and not self._due_told:
+            self._due_told = True
+            self._on_due()
+
+    def _begin_snapshot(self) -> None:
+        if not self.is_readable or self._warming or self._capturing or self._persisting:
+            return
+        # With ``on_due``, the owner has chosen the index of the snapshot, so no entry may be applied before it.
+        size = 0 if self._is_warm or self._on_due is not None else bytes_to_copy(self._machine)
+        if size >= PIECE_BYTES:
+            self._warm(size)
+        else:
+            self._capture()
+
+    def _warm(self, size: int) -> None:
+        """Let the worker get the memory for a large snapshot while entries are still applied."""
+        self._warming = True
+
+        def warmed(_: Failure | None) -> None:
+            self._warming, self._is_warm = False, True
+            self._snapshot_if_due()
+
+        self._worker.run(lambda: warm_memory(size), warmed)
+
+    def _capture(self) -> None:
+        self._is_warm = False
+        meta = SnapshotMeta(self.applied, self._applied_term, self._configuration, self._configuration_index)
+        self._capturing = self._persisting = True
+        self._start_counting()
+        self._head_start = 0.0
+        self._served, self._asked = self._asked, []
+
+        def captured(chunks: Iterator[bytes] | Failure | None) -> None:
+            self._capturing = False
+            if self._stopped:
+                return
+            if chunks is None:  # from a machine without type checks
+                chunks = Failure(TypeError("snapshot: the state machine returned None"))
+            if isinstance(chunks, Failure):
+                self._on_error(chunks.error)
+                return
+            # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
+            self._worker.write(lambda: write_snapshot(self._snapshots, meta, chunks), persisted)
+            self._ask_for_more()
+
+        def persisted(written: SnapshotMeta | Failure) -> None:
+            self._persisting = False
+            if not isinstance(written, Failure):
+                self._due_bytes = self._policy.bytes_after(written.size)
+                self._on_snapshot(written)
+            elif not isinstance(written.error, RefusedError):  # a refusal by the snapshot store is not an error
+                self._on_error(written.error)
+                return
+            outcome = written if isinstance(written, Failure) else Outcome(written.index)
+            served, self._served = self._served, []
+            for done in served:
+                done(outcome)
+            self._snapshot_if_due()
+
+        self._worker.run(self._machine.snapshot, captured)
+
+    # --- restoring -------------------------------------------------------------------------
+
+    def restore(self, meta: SnapshotMeta) -> None:
+        """Replace the state by a durable snapshot; it contains all waiting entries, which are dropped."""
+        self._queue.clear()
+        self._begun = None
+        while self._looks:
+            self._looks.popleft().done(Failure(_being_replaced()))
+        self._start_restore(meta)
+
+    def _start_restore(self, meta: SnapshotMeta) -> None:
+        self.restoring = True
+        self._restored = meta
+
+        def restored(ended: Failure | None) -> None:
+            if self._restored is not meta:
+                return  # a newer snapshot has come meanwhile, and is restored now
+            if ended is not None:
+                self._on_error(ended.error)
+                return
+            self._stand_at(meta)
+            if self._on_due is None:
+                self._answer_asked(meta)
+            self._tell_applied((), ())
+            self._ask_for_more()
+            self._snapshot_if_due()  # may have been requested during the restore
+
+        self._worker.run(lambda: self._machine.restore(self._snapshots.open(meta)), restored)
+
+    def _stand_at(self, meta: SnapshotMeta) -> None:
+        self.restoring = False
+        self.applied = meta.index
+        self._applied_term = meta.term
+        self._configuration = meta.configuration
+        self._configuration_index = meta.configuration_index
+        self._start_counting()
+        self._due_bytes = self._policy.bytes_after(meta.size)
+        self._head_start = self._policy.head_start
+
+    def _answer_asked(self, meta: SnapshotMeta) -> None:
+        """The restored snapshot is durable and newer than these requests."""
+        asked, self._asked = self._asked, []
+        for done in asked:
+            done(Outcome(meta.index))
+
+    def _start_counting(self) -> None:
+        self._entries_since_snapshot = self._bytes_since_snapshot = 0
+        self._due_told = False
+
+
+def _with_gaps(entries: tuple[Entry, ...], commands: list[Entry], results: Iterable[bytes]) -> Iterable[bytes]:
+    """One result for each entry, empty for entries that are not commands."""
+    if len(entries) == len(commands):
+        return results
+    answers = iter(results)
+    return [next(answers) if e.type is EntryType.COMMAND else _NOT_COMMANDS for e in entries]
+
+
+def _being_replaced() -> BusyError:
+    return BusyError("the state machine is being replaced by a snapshot")
+
+
+def write_snapshot(snapshots: SnapshotStore, meta: SnapshotMeta, chunks: Iterator[bytes]) -> SnapshotMeta:
+    """Write a snapshot to ``snapshots``; returns its meta data, with the size, when it is durable."""
+    sink = snapshots.create(meta)
+    try:
+        for chunk in chunks:
+            sink.write(chunk)
+    except BaseException:
+        sink.abort()
+        raise
+    return sink.commit()

@@ -1,0 +1,91 @@
+"""What the replica needs from its environment: a disk, a network, a worker and a clock.
+
+Each call returns at once.  Its callback runs later, on the node's thread, never inside the call.  The adapters are in
+``engines`` and ``transport``; the simulator has its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+from matchengine.replication.contracts.backend import Settle
+from matchengine.replication.raft.messages import Request, Response
+from matchengine.replication.raft.ready import Write
+from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
+
+T = TypeVar("T")
+
+
+class Disk(Protocol):
+    """Performs the core's writes in order, with one sync for several writes if possible."""
+
+    def submit(self, write: Write, done: Callable[[Exception | None], None]) -> None:
+        """Queue ``write``; ``done(None)`` when it and all earlier writes are durable, ``done(error)`` if that fails."""
+        ...
+
+
+class Worker(Protocol):
+    """Runs long jobs outside the node's thread."""
+
+    def run(self, work: Callable[[], T], done: Settle[T]) -> None:
+        """Run ``work()``, one after the other; then ``done(result)``, or ``done(Failure(error))`` if it raised."""
+        ...
+
+    def write(self, work: Callable[[], T], done: Settle[T]) -> None:
+        """As :meth:`run`, but beside what that runs: for jobs that wait for a disk and do not use the machine."""
+        ...
+
+
+class ReplyHandler(Protocol):
+    """Gets the result of a request; exactly one method is called, once."""
+
+    def answered(self, response: Response) -> None:
+        """The peer answered."""
+        ...
+
+    def unanswered(self, *, too_old: bool = False) -> None:
+        """The call failed or timed out; ``too_old``: the peer does not know this kind of request."""
+        ...
+
+
+class Network(Protocol):
+    """Calls peers.  Requests to the same peer are sent in the order of the calls."""
+
+    def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:
+        """Send ``request`` to ``to``, with a deadline; the snapshot itself follows an InstallSnapshot."""
+        ...
+
+
+class InboundCall(Protocol):
+    """A call from a peer; exactly one of ``answer`` and ``fail`` is called, once."""
+
+    @property
+    def sender(self) -> ServerId:
+        """The id in the request; may be empty."""
+        ...
+
+    @property
+    def sender_address(self) -> str:
+        """The address in the request; may be empty."""
+        ...
+
+    def answer(self, response: Response) -> None:
+        """Send the response."""
+        ...
+
+    def fail(self, error: str) -> None:
+        """Fail the call with this text."""
+        ...
+
+    def receive_snapshot(self, meta: SnapshotMeta, done: Callable[[str], None]) -> None:
+        """Store the snapshot that follows the request; ``done("")`` when it is durable, else ``done(text)``."""
+        ...
+
+
+class Clock(Protocol):
+    """The wall clock; only the timestamps of entries use it."""
+
+    def now_ns(self) -> int:
+        """Nanoseconds since the Unix epoch."""
+        ...

@@ -1,0 +1,54 @@
+"""Sets the members of a cluster that has lost its quorum for good (RecoverCluster in HashiCorp Raft).
+
+A new configuration entry could conflict with entries of other surviving nodes.  Therefore all entries of this node,
+committed or not, are replaced by a snapshot with the new configuration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final
+
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, SnapshotMeta, Term
+from matchengine.replication.replica.applier import write_snapshot
+from matchengine.replication.storage.contracts import SnapshotStore
+
+_BATCH: Final = 1024
+#: Index of the first configuration of a new cluster.
+_CONFIGURATION_INDEX: Final = 1
+
+
+def last_position(restored: Restored) -> tuple[Index, Term]:
+    """Index and term of the last entry in the log or the snapshot; (0, 0) without any."""
+    if restored.entries:
+        return restored.entries[-1].index, restored.entries[-1].term
+    if restored.snapshot is not None:
+        return restored.snapshot.index, restored.snapshot.term
+    return 0, 0
+
+
+def recover(
+    restored: Restored, configuration: Configuration, machine: StateMachine, snapshots: SnapshotStore
+) -> SnapshotMeta:
+    """Write the snapshot that makes ``configuration`` the committed one, after all entries of ``restored``.
+
+    The caller drops the log.  Safe to repeat after a crash between the two.  ``machine`` must be new; afterwards it has
+    the state of the snapshot.  Raises ValueError if there is nothing to recover.
+    """
+    index, term = last_position(restored)
+    if index == 0:
+        raise ValueError("the node has neither entries nor a snapshot")
+    start = 0
+    if restored.snapshot is not None:
+        start = restored.snapshot.index
+        machine.restore(snapshots.open(restored.snapshot))
+    for commands in _batches(e for e in restored.entries if e.index > start and e.type is EntryType.COMMAND):
+        machine.apply(commands)
+    return write_snapshot(snapshots, SnapshotMeta(index, term, configuration, _CONFIGURATION_INDEX), machine.snapshot())
+
+
+def _batches(entries: Iterator[Entry]) -> Iterable[list[Entry]]:
+    while batch := list(islice(entries, _BATCH)):
+        yield batch

@@ -1,0 +1,47 @@
+"""Decides when a node takes a snapshot."""
+
+from __future__ import annotations
+
+import zlib
+from typing import Final
+
+import msgspec
+
+from matchengine.replication.raft.types import ServerId
+
+#: The log may be so many times as large as the last snapshot (thesis section 5.1.2).
+_LOG_PER_SNAPSHOT: Final = 2
+#: The log is in memory as well, so it never gets more than so many times ``bytes``.
+_MOST_GROWTH: Final = 4
+
+
+class SnapshotPolicy(msgspec.Struct, frozen=True):
+    """A snapshot is due after ``entries`` applied entries or ``bytes`` applied bytes, whichever comes first.
+
+    ``entries`` is HashiCorp Raft's SnapshotThreshold.  ``bytes`` bounds disk usage, memory and restart time when
+    entries are large.  It grows with the state: to twice the size of the last snapshot, and at most fourfold.
+    ``head_start`` is the part of both, below 1, that counts as applied after a start or a restore.
+    """
+
+    entries: int = 8192
+    bytes: int = 32 * 1024 * 1024
+    head_start: float = 0.0
+
+    def __post_init__(self) -> None:
+        if self.entries < 1:
+            raise ValueError(f"snapshot.entries: {self.entries} is below 1")
+        if self.bytes < 1:
+            raise ValueError(f"snapshot.bytes: {self.bytes} is below 1")
+        if not 0 <= self.head_start < 1:
+            raise ValueError(f"snapshot.head_start: {self.head_start} is not from 0 to below 1")
+
+    def bytes_after(self, snapshot_bytes: int) -> int:
+        """After how many applied bytes a snapshot is due, if the last one had this size."""
+        return min(max(self.bytes, _LOG_PER_SNAPSHOT * snapshot_bytes), _MOST_GROWTH * self.bytes)
+
+    def staggered(self, server_id: ServerId) -> SnapshotPolicy:
+        """The policy of one replica, with a head start below a half that depends on its id.
+
+        Otherwise all replicas would take their snapshots at the same moment.
+        """
+        return msgspec.structs.replace(self, head_start=zlib.crc32(server_id.encode()) / 2**33)

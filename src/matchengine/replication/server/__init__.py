@@ -1,0 +1,56 @@
+"""The gRPC services of a node.
+
+:func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  The groups
+of every node (peers, status, administration, health, reflection) always come with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from matchengine.replication.server.admin import add_admin
+from matchengine.replication.server.cluster import add_cluster
+from matchengine.replication.server.health import add_health
+from matchengine.replication.server.machine import machine_group
+from matchengine.replication.server.reflection import add_reflection
+from matchengine.replication.server.sessions import add_sessions
+from matchengine.replication.server.strict import strict
+from matchengine.wire import raft_transport_pb2
+
+if TYPE_CHECKING:
+    import grpc
+
+    from matchengine.replication.host.raft_node import AddServices, RaftNode
+
+#: Registered by the node itself; listed for reflection.
+_TRANSPORT: Final = raft_transport_pb2.DESCRIPTOR.services_by_name["RaftTransport"].full_name
+
+
+def serve(*application: AddServices) -> AddServices:
+    """A group of groups: ``application``'s services, whose health follows leadership, and every node's own."""
+
+    def add(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+        names = [name for group in application for name in group(node, server)]
+        checked = strict(server)
+        core = [*add_cluster(node, checked), *add_admin(node, checked), *add_health(node, checked, names)]
+        add_reflection(server, [*names, *core, _TRANSPORT])
+        if node.config.metrics:
+            from matchengine.replication.server.metrics_port import MetricsPort  # noqa: PLC0415 - it imports a web server
+
+            node.add_endpoint(MetricsPort(node, node.config.metrics))
+        return [*names, *core]
+
+    return add
+
+
+def machine_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Sessions and Machine, for any state machine inside a SessionMachine."""
+    checked = strict(server)
+    return (*add_sessions(node, checked), *_add_machine(node, checked))
+
+
+#: Peer, Cluster, RaftAdmin, health and reflection, without an application.
+core_services: Final[AddServices] = serve()
+
+_add_machine: Final = machine_group()

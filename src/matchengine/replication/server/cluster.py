@@ -1,0 +1,156 @@
+"""The Peer service, which nodes call beyond Raft, and the Cluster service with their status and feature levels."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Final
+
+import grpc
+
+from matchengine.replication.admission.memory_watch import resident_bytes
+from matchengine.replication.auth.folder import current
+from matchengine.replication.contracts.levels import MAX_LEVEL, Levels
+from matchengine.replication.contracts.state_machine import Hashable, begin_state_hash
+from matchengine.replication.host.tracing import trace_entry
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
+from matchengine.replication.raft.types import Role
+from matchengine.replication.server.backups import Backups
+from matchengine.replication.server.errors import streaming, unary
+from matchengine.v1 import cluster_pb2
+from matchengine.v1.cluster_pb2_grpc import (
+    ClusterServicer,
+    PeerServicer,
+    add_ClusterServicer_to_server,
+    add_PeerServicer_to_server,
+)
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
+
+PEER_SERVICE: Final = "matchengine.v1.Peer"
+CLUSTER_SERVICE: Final = "matchengine.v1.Cluster"
+_ROLES: Final = {
+    Role.FOLLOWER: cluster_pb2.SERVER_ROLE_FOLLOWER,
+    Role.PRE_CANDIDATE: cluster_pb2.SERVER_ROLE_PRE_CANDIDATE,
+    Role.CANDIDATE: cluster_pb2.SERVER_ROLE_CANDIDATE,
+    Role.LEADER: cluster_pb2.SERVER_ROLE_LEADER,
+}
+
+
+class PeerService(PeerServicer):
+    """See ``proto/matchengine/v1/cluster.proto``."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+
+    @unary
+    async def ReadIndex(self, _request: cluster_pb2.ReadIndexRequest) -> cluster_pb2.ReadIndexResponse:
+        """A follower asks for a point from which its reads are linearizable."""
+        return cluster_pb2.ReadIndexResponse(index=await self._node.confirm_read_index())
+
+    @unary
+    async def ReadClock(self, _request: cluster_pb2.ReadClockRequest) -> cluster_pb2.ReadClockResponse:
+        """Another member compares its clock with this one."""
+        return cluster_pb2.ReadClockResponse(time_ns=self._node.clock.read_ns())
+
+
+class ClusterService(ClusterServicer):
+    """See ``proto/matchengine/v1/cluster.proto``."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._backups = Backups(node)
+
+    @unary
+    async def Status(self, request: cluster_pb2.StatusRequest) -> cluster_pb2.StatusResponse:
+        """This node's status; the state hash is that at ``applied_index``."""
+        applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
+        status = await self._node.status()
+        levels, offset_ns = self._node.feature_levels, self._node.clock.offset_ns
+        own = current(self._node.tls)
+        role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
+        return cluster_pb2.StatusResponse(
+            id=status.id,
+            address=status.address,
+            role=cluster_pb2.ServerRole.Name(role).removeprefix("SERVER_ROLE_").lower(),
+            server_role=role,
+            term=status.term,
+            leader_id=status.leader_id,
+            leader_address=status.leader_address,
+            first_index=status.first_index,
+            last_index=status.last_index,
+            commit_index=status.commit_index,
+            applied_index=status.applied_index if applied is None else applied,
+            snapshot_index=status.snapshot_index,
+            state_hash=state_hash,
+            fsync_us=status.fsync_us,
+            terms_seen=status.terms_seen,
+            resident_bytes=resident_bytes(),
+            last_contact_ms=status.last_contact_ms,
+            active_levels=_wire_levels(levels.active),
+            newest_levels=_wire_levels(levels.newest),
+            order_entry=self._node.config.order_entry_address,
+            cluster_id=self._node.cluster_id,
+            clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
+            certificate_ends_at=0 if own is None else int(own.ends_at),
+            authority_ends_at=0 if own is None else int(own.authority_ends_at),
+        )
+
+    @unary
+    async def Upgrade(self, request: cluster_pb2.UpgradeRequest) -> cluster_pb2.UpgradeResponse:
+        """Raise the cluster's feature levels, once every member can execute them."""
+        asked = _levels_of(request.levels) if request.HasField("levels") else None
+        done = await self._node.feature_levels.upgrade(asked, dry_run=request.dry_run)
+        members = [
+            cluster_pb2.MemberLevels(id=member.id, address=member.address, newest=_wire_levels(member.newest))
+            for member in done.members
+        ]
+        return cluster_pb2.UpgradeResponse(
+            before=_wire_levels(done.before), after=_wire_levels(done.after), index=done.index, members=members
+        )
+
+    @streaming
+    async def Backup(
+        self, _request: cluster_pb2.BackupRequest, send: Callable[[cluster_pb2.BackupResponse], Awaitable[None]]
+    ) -> None:
+        """This node's state as a file."""
+        await self._backups.send(lambda data: send(cluster_pb2.BackupResponse(data=data)))
+
+    @unary
+    async def Trace(self, _request: cluster_pb2.TraceRequest) -> cluster_pb2.TraceResponse:
+        """When an entry without effect gets where."""
+        found = await trace_entry(self._node)
+        return cluster_pb2.TraceResponse(
+            index=found.index,
+            node=self._node.config.id,
+            logged_us=found.logged_s * 1e6,
+            durable_us=None if found.durable_s is None else found.durable_s * 1e6,
+            acknowledged_us={peer: at * 1e6 for peer, at in found.acknowledged_s.items()},
+            committed_us=found.committed_s * 1e6,
+            executed_us=found.executed_s * 1e6,
+        )
+
+    async def _state_hash(self) -> tuple[int, bytes]:
+        """The applied index with its state hash."""
+        machine = self._node.machine
+        if not isinstance(machine, Hashable):
+            raise UnsupportedError(f"state_hash: {type(machine).__name__} has no state hash")
+        return await self._node.examine_copy(lambda: begin_state_hash(machine))
+
+
+def _levels_of(message: cluster_pb2.FeatureLevels) -> Levels:
+    for field, value in (("levels.library", message.library), ("levels.machine", message.machine)):
+        if value > MAX_LEVEL:
+            raise InvalidArgumentError(f"{field}: {value} is above {MAX_LEVEL}")
+    return Levels(message.library, message.machine)
+
+
+def _wire_levels(levels: Levels | None) -> cluster_pb2.FeatureLevels | None:
+    return None if levels is None else cluster_pb2.FeatureLevels(library=levels.library, machine=levels.machine)
+
+
+def add_cluster(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve Peer and Cluster."""
+    add_PeerServicer_to_server(PeerService(node), server)
+    add_ClusterServicer_to_server(ClusterService(node), server)
+    return (PEER_SERVICE, CLUSTER_SERVICE)

@@ -1,0 +1,109 @@
+"""How failures reach a client: one place that turns errors into gRPC status codes.
+
+The codes are about transport only and are described in ``proto/matchengine/v1/machine.proto``.  The trailing metadata
+of :mod:`matchengine.replication.contracts.failures` tells programs what the code alone does not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine
+from functools import wraps
+from typing import Any, Final, NoReturn, TypeVar
+
+import grpc
+import msgspec
+
+from matchengine.errors import (
+    BusyError,
+    ForbiddenError,
+    MatchEngineError,
+    NotLeaderError,
+    RefusedError,
+    StoppedError,
+    UnknownOutcomeError,
+)
+from matchengine.replication.contracts.failures import FailureReason, failure_metadata
+from matchengine.replication.ingress.request_errors import (
+    InvalidArgumentError,
+    NotFoundError,
+    TooLargeError,
+    UnsupportedError,
+)
+
+S = TypeVar("S")
+Q = TypeVar("Q")
+R = TypeVar("R")
+
+
+class FailureStatus(msgspec.Struct, frozen=True):
+    """The gRPC status of a failure, as clients get it."""
+
+    code: grpc.StatusCode
+    reason: FailureReason
+    text: str
+    leader: str = ""
+
+    def metadata(self) -> tuple[tuple[str, str], ...]:
+        """The trailing metadata."""
+        return failure_metadata(self.reason, self.leader)
+
+
+#: More specific classes come first.
+_CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason], ...]] = (
+    (InvalidArgumentError, grpc.StatusCode.INVALID_ARGUMENT, FailureReason.INVALID),
+    (NotFoundError, grpc.StatusCode.NOT_FOUND, FailureReason.NOT_FOUND),
+    (ForbiddenError, grpc.StatusCode.PERMISSION_DENIED, FailureReason.REFUSED),
+    (UnsupportedError, grpc.StatusCode.UNIMPLEMENTED, FailureReason.UNSUPPORTED),
+    (TooLargeError, grpc.StatusCode.OUT_OF_RANGE, FailureReason.TOO_LARGE),
+    (UnknownOutcomeError, grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME),
+    (BusyError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.BUSY),
+    (RefusedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),
+    (StoppedError, grpc.StatusCode.UNAVAILABLE, FailureReason.STOPPED),
+)
+
+
+def failure_of(error: MatchEngineError) -> FailureStatus:
+    """What a client is told about ``error``; an error of an unknown class has an unknown outcome."""
+    if isinstance(error, NotLeaderError):
+        reason = FailureReason.NOT_LEADER if error.leader_address else FailureReason.NO_QUORUM
+        return FailureStatus(grpc.StatusCode.UNAVAILABLE, reason, str(error), error.leader_address)
+    for kind, code, reason in _CODES:
+        if isinstance(error, kind):
+            return FailureStatus(code, reason, str(error))
+    return FailureStatus(grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME, str(error))
+
+
+async def abort(context: grpc.aio.ServicerContext[Any, Any], error: MatchEngineError) -> NoReturn:
+    """End the call with the status of ``error``."""
+    failure = failure_of(error)
+    await context.abort(failure.code, failure.text, failure.metadata())
+
+
+def streaming(
+    method: Callable[[S, Q, Callable[[R], Awaitable[None]]], Awaitable[None]],
+) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, None]]:
+    """Make a gRPC handler of a method that gets a request and a function that sends a response, or raises."""
+
+    @wraps(method)
+    async def handler(self: S, request: Q, context: grpc.aio.ServicerContext[Q, R]) -> None:
+        try:
+            await method(self, request, context.write)
+        except MatchEngineError as error:
+            await abort(context, error)
+
+    return handler
+
+
+def unary(
+    method: Callable[[S, Q], Awaitable[R]],
+) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, R]]:
+    """Make a gRPC handler of a method that maps a request to its response or raises."""
+
+    @wraps(method)
+    async def handler(self: S, request: Q, context: grpc.aio.ServicerContext[Q, R]) -> R:
+        try:
+            return await method(self, request)
+        except MatchEngineError as error:
+            await abort(context, error)
+
+    return handler

@@ -1,0 +1,135 @@
+"""The Machine service: commands and queries of any state machine, as opaque bytes."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+import grpc
+
+from matchengine.errors import RefusedError
+from matchengine.replication.contracts.state_machine import Queryable
+from matchengine.replication.ingress.contracts import PendingOutcome
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
+from matchengine.replication.ingress.request_stream import answer
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.slices import require_fits, slices
+from matchengine.replication.server.checks import check_numbering, require_at_most
+from matchengine.replication.server.errors import unary
+from matchengine.replication.server.sessions import sessions_of, wire_status
+from matchengine.replication.server.stream_handler import answer_stream
+from matchengine.replication.sessions import MAX_COMMAND_BYTES, decode_answer
+from matchengine.util.answers import size_of, whole
+from matchengine.v1 import machine_pb2
+from matchengine.v1.machine_pb2_grpc import MachineServicer, add_MachineServicer_to_server
+
+if TYPE_CHECKING:
+    from matchengine.replication.contracts.backend import Outcome
+    from matchengine.replication.host.raft_node import AddServices, RaftNode
+
+logger = logging.getLogger(__name__)
+
+SERVICE: Final = "matchengine.v1.Machine"
+#: Upper bound on the size of a response without its answer.
+_RESPONSE_BYTES: Final = 64
+
+#: Raises InvalidArgumentError for a command that must not get into the log.  A machine that stops at
+#: commands of a newer layout needs one, or any client could stop the whole cluster.
+CommandCheck: TypeAlias = Callable[[bytes], None]
+
+
+def accept_any(_command: bytes) -> None:
+    """The check for a machine that can execute any bytes."""
+
+
+class _Commands:
+    """See :class:`matchengine.replication.ingress.contracts.Commands`."""
+
+    def __init__(self, node: RaftNode, check: CommandCheck) -> None:
+        self._requests = SessionRequests(node, sessions_of(node))
+        self._check = check
+
+    async def propose(self, request: machine_pb2.ApplyRequest) -> PendingOutcome:
+        check_numbering(request.session_id, request.sequence, request.acknowledged)
+        command = request.command
+        require_at_most("command", len(command), MAX_COMMAND_BYTES, "bytes")
+        self._check(command)
+        return await self._requests.propose(request, command)
+
+    async def slices(
+        self, request: machine_pb2.ApplyRequest, outcome: Outcome
+    ) -> AsyncIterator[machine_pb2.ApplyResponse]:
+        reply = decode_answer(outcome.result)
+        status = wire_status(reply.status)
+        for data, position, more in slices(request, reply):
+            yield machine_pb2.ApplyResponse(
+                sequence=request.sequence,
+                status=status,
+                index=reply.value,
+                place=reply.place,
+                answer=data,
+                position=position,
+                more=more,
+            )
+
+    async def whole(self, request: machine_pb2.ApplyRequest, outcome: Outcome, limit: int) -> machine_pb2.ApplyResponse:
+        reply = decode_answer(outcome.result)
+        require_fits(request.sequence, size_of(reply.payload) + _RESPONSE_BYTES, limit)
+        return machine_pb2.ApplyResponse(
+            sequence=request.sequence,
+            status=wire_status(reply.status),
+            index=reply.value,
+            place=reply.place,
+            answer=whole(reply.payload),
+        )
+
+
+class MachineService(MachineServicer):
+    """See ``proto/matchengine/v1/machine.proto``."""
+
+    def __init__(self, node: RaftNode, check: CommandCheck) -> None:
+        self._node = node
+        self._commands = _Commands(node, check)
+
+    @unary
+    async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
+        """Execute one command, once."""
+        return await answer(self._commands, request)
+
+    async def ApplyStream(
+        self,
+        _requests: object,
+        context: grpc.aio.ServicerContext[machine_pb2.ApplyRequest, machine_pb2.ApplyResponse],
+    ) -> None:
+        """Execute commands in order, many under way."""
+        await answer_stream(self._commands, context)
+
+    @unary
+    async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:
+        """Read the machine at a linearizable point; UNIMPLEMENTED for one that is not Queryable."""
+        inner = sessions_of(self._node).inner
+        if not isinstance(inner, Queryable):
+            raise UnsupportedError(f"query: {type(inner).__name__} does not answer queries")
+        index = await self._node.read_index()
+        try:
+            return machine_pb2.QueryResponse(answer=inner.query(request.query), index=index)
+        except ValueError as error:
+            raise InvalidArgumentError(f"query: {error}") from error
+        except Exception as error:
+            name = type(inner).__name__
+            logger.exception("%(machine)s.query failed", {"machine": name})
+            raise RefusedError(f"query: {name} raised {type(error).__name__}: {error}") from error
+
+
+def machine_group(check: CommandCheck = accept_any) -> AddServices:
+    """A group that serves the Machine service and lets only commands that pass ``check`` into the log.
+
+    The group raises TypeError unless ``node.machine`` is a SessionMachine.
+    """
+
+    def add_machine(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+        add_MachineServicer_to_server(MachineService(node, check), server)
+        return (SERVICE,)
+
+    return add_machine

@@ -1,0 +1,268 @@
+"""The metrics of a node as a page for Prometheus; ``docs/monitoring.md`` has the list.
+
+Rules of this file.  The node is read once for each page, and a page is made at most once a second, however often it is
+asked for.  What is read of the state machine and the services is read between two commands.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import accumulate
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from prometheus_client import generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client.process_collector import ProcessCollector
+from prometheus_client.registry import Collector
+
+from matchengine.errors import MatchEngineError
+from matchengine.replication.auth.folder import current
+from matchengine.replication.raft.progress import Mode
+from matchengine.replication.raft.types import Role
+from matchengine.util.histogram import BOUNDS_S, Histogram
+
+if TYPE_CHECKING:
+    from matchengine.replication.contracts.backend import EngineStatus, LogFigures
+    from matchengine.replication.host.counted_calls import CountedCalls
+    from matchengine.replication.host.measurements import Measurements
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.replication.raft.settings import Timing
+
+_PREFIX: Final = "matchengine_"
+_TOTAL: Final = "_total"
+_FRESH_S: Final = 1.0
+#: How long a page waits for a disk that hangs, or for a state machine that is being restored, before it leaves out what
+#: they know.
+_PATIENCE_S: Final = 0.5
+
+
+class MetricsPage:
+    """The page of ``node``."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._folder = _Folder(Path(node.config.data_dir))
+        self._process = ProcessCollector(registry=None)
+        self._making = asyncio.Lock()
+        self._page = b""
+        self._made_at = -_FRESH_S
+
+    async def read(self) -> bytes:
+        """The page, which is at most a second old."""
+        async with self._making:
+            now = asyncio.get_running_loop().time()
+            if now - self._made_at >= _FRESH_S:
+                self._page = await self.make()
+                self._made_at = now
+            return self._page
+
+    async def make(self) -> bytes:
+        """A new page."""
+        families = await self._folder.look()
+        status = await self._node.status()
+        is_readable = await self._is_readable()
+        families += self._process.collect()
+        families += _of_status(status, self._node.config.timing)
+        families += _of_time(self._node)
+        if self._node.measurements is not None:
+            families += _of_measurements(self._node.measurements)
+            families += _of_elections(self._node.measurements)
+            families += _of_calls(self._node.measurements.calls)
+        if is_readable:
+            families += (_family(m.name, m.text, m.read(), m.label) for m in self._node.metrics)
+        return generate_latest(_Families(families))
+
+    async def _is_readable(self) -> bool:
+        """Wait for the end of a command that is half executed; False if that takes long."""
+        try:
+            async with asyncio.timeout(_PATIENCE_S):
+                await self._node.wait_applied(0)
+        except (TimeoutError, MatchEngineError):
+            return False
+        return True
+
+
+class _Families(Collector):
+    """A collector of finished metrics, as the Prometheus library takes it."""
+
+    def __init__(self, families: Iterable[Metric]) -> None:
+        self._families = families
+
+    def collect(self) -> Iterable[Metric]:
+        """All metrics."""
+        return self._families
+
+
+class _Folder:
+    """Looks at the node's folder on a thread, and at one time only, because the disk may hang."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._look: asyncio.Future[tuple[int, int]] | None = None
+
+    async def look(self) -> list[Metric]:
+        """Bytes of the folder and free bytes; nothing from a disk that does not answer."""
+        if self._look is None:
+            self._look = asyncio.ensure_future(asyncio.to_thread(_sizes, self._path))
+        done, _ = await asyncio.wait([self._look], timeout=_PATIENCE_S)
+        if not done:
+            return []
+        look, self._look = self._look, None
+        if look.exception() is not None:
+            return []
+        used, free = look.result()
+        return [
+            _family("data_bytes", "Disk space that the node's folder takes.", used),
+            _family("disk_free_bytes", "Disk space that is left for the node's folder.", free),
+        ]
+
+
+def _sizes(path: Path) -> tuple[int, int]:
+    used = 0
+    for folder, _, names in os.walk(path):
+        for name in names:
+            try:
+                used += os.stat(os.path.join(folder, name)).st_blocks * 512
+            except FileNotFoundError:
+                continue  # the log has just dropped it
+    disk = os.statvfs(path)
+    return used, disk.f_bavail * disk.f_frsize
+
+
+def _family(name: str, text: str, value: float | Mapping[str, float], label: str = "") -> Metric:
+    kind = CounterMetricFamily if name.endswith(_TOTAL) else GaugeMetricFamily
+    family = kind(_PREFIX + name.removesuffix(_TOTAL), text, labels=[label] if label else [])
+    for key, each in value.items() if isinstance(value, Mapping) else [("", value)]:
+        family.add_metric([key] if label else [], each)
+    return family
+
+
+def _durations(name: str, text: str, value: Histogram | Mapping[str, Histogram], label: str = "") -> Metric:
+    family = HistogramMetricFamily(_PREFIX + name, text, labels=[label] if label else [])
+    for key, histogram in value.items() if isinstance(value, Mapping) else [("", value)]:
+        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), accumulate(tuple(histogram.counts)), strict=True))
+        family.add_metric([key] if label else [], buckets, histogram.total_ns / 1e9)
+    return family
+
+
+def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
+    voters = status.configuration.voters()
+    yield _family("has_leader", "Whether this node leads or knows a leader.", bool(status.leader_id))
+    yield _family("is_leader", "Whether this node leads.", status.role is Role.LEADER)
+    roles = {role.name.lower(): role is status.role for role in Role}
+    yield _family("role", "1 for the role that this node has.", roles, "role")
+    yield _family("term", "The current term.", status.term)
+    yield _family("terms_total", "Terms since the start of this node; each began with an election.", status.terms_seen)
+    yield _family("voters", "Voters of the cluster, as far as this node knows.", len(voters))
+    yield _family("members", "The same with the members that have no vote.", len(status.configuration.servers))
+    yield _family("is_voter", "Whether this node has a vote.", status.id in voters)
+    yield _family("first_index", "The oldest entry of this node's log.", status.first_index)
+    yield _family("last_index", "The newest entry of this node's log.", status.last_index)
+    yield _family("commit_index", "The newest entry that this node knows to be committed.", status.commit_index)
+    yield _family("applied_index", "The newest entry that the state machine has executed.", status.applied_index)
+    yield _family("snapshot_index", "The last entry of the newest snapshot.", status.snapshot_index)
+    if status.last_contact_ms is not None:
+        text = "Time since the last message from a leader; 0 on the leader."
+        yield _family("leader_contact_seconds", text, status.last_contact_ms / 1000)
+    if status.syncs is not None:
+        yield _durations("sync_seconds", "How long a sync of the log took.", status.syncs)
+    if status.log is not None:
+        yield from _of_log(status.log)
+        if status.role is Role.LEADER:
+            text = "On the leader: how many more voters may fail."
+            yield _family("failure_tolerance", text, _failure_tolerance(status))
+    yield from _of_peers(status, timing.tick_ms / 1000)
+    yield from _of_traffic(status)
+
+
+def _of_time(node: RaftNode) -> Iterator[Metric]:
+    offset_ns = node.clock.offset_ns
+    text = "How far this node's clock is ahead of the cluster's time; negative if it is behind."
+    yield _family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
+    own = current(node.tls)
+    ends = {} if own is None else {"node": own.ends_at, "authority": own.authority_ends_at}
+    text = "When this node's certificate and that of its authority expire."
+    yield _family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
+
+
+def _failure_tolerance(status: EngineStatus) -> int:
+    """The voters that have answered the leader within an election timeout, less a majority."""
+    heard = {peer.id for peer in status.peers if peer.is_heard}
+    voters = status.configuration.voters()
+    return len({status.id, *heard}.intersection(voters)) - (len(voters) // 2 + 1)
+
+
+def _of_log(log: LogFigures) -> Iterator[Metric]:
+    # The stamp may come from the clock of another leader.
+    age_ns = max(0, time.time_ns() - log.oldest_stamp_ns) if log.oldest_stamp_ns else 0
+    yield _family("oldest_entry_seconds", "Age of the oldest entry of this node's log.", age_ns / 1e9)
+    yield _family("segment_rotations_total", "Segments of the log that were begun behind a full one.", log.rotations)
+    yield _family("segment_removals_total", "Segments of the log that were removed behind a snapshot.", log.removals)
+    yield _family("segment_fill_seconds", "For how long the last full segment was written to.", log.filled_in_ns / 1e9)
+    text = "On the leader: the size of the entries that a follower does not have yet."
+    yield _family("peer_lag_bytes", text, log.lag_bytes, "peer")
+
+
+def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
+    """What this node has measured while it led."""
+    peers = status.traffic.items()
+    text = "From a heartbeat until its answer: the round trip to a follower."
+    yield _durations("peer_round_trip_seconds", text, {peer: each.heartbeats for peer, each in peers}, "peer")
+    text = "From the sending of entries until the answer, with the follower's sync."
+    yield _durations("peer_append_seconds", text, {peer: each.appends for peer, each in peers}, "peer")
+    text = "Snapshots that this node has begun to send to a follower."
+    yield _family("snapshots_sent_total", text, {peer: each.snapshots for peer, each in peers}, "peer")
+
+
+def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
+    """The leader's view of its followers; without values on the others."""
+    lags = {peer.id: status.last_index - peer.match for peer in status.peers}
+    yield _family("peer_lag_entries", "On the leader: entries that a follower does not have yet.", lags, "peer")
+    ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
+    yield _family("peer_contact_seconds", "On the leader: time since a follower's last answer.", ages, "peer")
+    waits = {peer.id: peer.unanswered_for * tick_s for peer in status.peers}
+    text = "On the leader: how long entries have been under way to a follower without an answer."
+    yield _family("peer_wait_seconds", text, waits, "peer")
+    sizes = {peer.id: peer.inflight_bytes for peer in status.peers}
+    yield _family("peer_inflight_bytes", "On the leader: the size of these entries.", sizes, "peer")
+    installing = {peer.id: peer.mode is Mode.SNAPSHOT for peer in status.peers}
+    text = "On the leader: whether a follower gets a snapshot, because the log no longer has what it lacks."
+    yield _family("peer_gets_snapshot", text, installing, "peer")
+
+
+def _of_elections(measured: Measurements) -> Iterator[Metric]:
+    text = "How often this node has learned of a leader other than the last one."
+    yield _family("leader_changes_total", text, measured.leader_changes)
+    changes = CounterMetricFamily(_PREFIX + "role_changes", "Changes of this node's role.", labels=["from", "to"])
+    for roles, count in measured.role_changes.items():
+        changes.add_metric([role.name.lower() for role in roles], count)
+    yield changes
+
+
+def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
+    ended = CounterMetricFamily(_PREFIX + "calls", "gRPC calls of clients that have ended.", labels=["method", "code"])
+    for labels, count in calls.ended.items():
+        ended.add_metric(labels, count)
+    yield ended
+    yield _durations("call_seconds", "How long a call with one request and one answer took.", calls.durations)
+
+
+def _of_measurements(measured: Measurements) -> Iterator[Metric]:
+    text = "From the proposal of an entry at this node until it was committed and executed."
+    yield _durations("commit_seconds", text, measured.commit)
+    yield _durations("apply_seconds", "How long the state machine took to execute an entry.", measured.apply)
+    yield _family("proposals_pending", "Entries that were proposed at this node and have no outcome.", measured.pending)
+    text = "Age of the oldest entry that was proposed at this node and is not committed and executed yet."
+    yield _family("oldest_pending_seconds", text, measured.oldest_pending_ns() / 1e9)
+    text = "Entries that were proposed at this node and failed."
+    yield _family("proposals_failed_total", text, measured.failed, "error")
+    yield _family("restore_seconds", "How long the last restore from a snapshot took.", measured.restore_ns / 1e9)
+    yield _family("is_restoring", "Whether a snapshot replaces the state of this node now.", measured.is_restoring)
+    text = "The last whole minute of the log, counted from the epoch."
+    yield _family("answers_minute", text, measured.answers.minute)
+    text = "Checksum of all answers in that minute: equal on all nodes with the same minute."
+    yield _family("answers_checksum", text, measured.answers.checksum)

@@ -1,0 +1,186 @@
+"""The Sessions service: opening, keeping, closing and listing sessions through the log."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Final, cast
+
+import grpc
+
+from matchengine.errors import NotLeaderError
+from matchengine.replication.admission.caller import client_name
+from matchengine.replication.contracts.levels import SESSION_RULES
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
+from matchengine.replication.ingress.session_expiry import SessionExpiry
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.server.checks import require_at_most, require_positive
+from matchengine.replication.server.errors import unary
+from matchengine.replication.server.idle_sessions import end_idle_sessions
+from matchengine.replication.server.level_checks import require_level
+from matchengine.replication.sessions import (
+    MAX_CLIENT_NAME_BYTES,
+    MAX_SESSION_ID,
+    SessionAnswer,
+    SessionInfo,
+    SessionLimits,
+    SessionMachine,
+    SessionStatus,
+    end_named_envelope,
+    end_session_envelope,
+)
+from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.machine_pb2_grpc import SessionsServicer, add_SessionsServicer_to_server
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
+
+SERVICE: Final = "matchengine.v1.Sessions"
+#: Sessions of one page.
+MAX_LISTED: Final = 1000
+
+
+def wire_status(status: SessionStatus) -> pb.SessionStatus:
+    """The same number, as the type that the generated messages ask for."""
+    return cast("pb.SessionStatus", status)
+
+
+def sessions_of(node: RaftNode) -> SessionMachine:
+    """The machine with the node's sessions; raises TypeError for a node whose commands carry none."""
+    machine = node.machine
+    if not isinstance(machine, SessionMachine):
+        raise TypeError(f"machine: {type(machine).__name__} is not a SessionMachine")
+    return machine
+
+
+def draw_session_id() -> int:
+    """A number from 1 to 2**64 - 1 that cannot be guessed: anyone who knows it can write in the session."""
+    return 1 + secrets.randbelow(MAX_SESSION_ID)
+
+
+class SessionsService(SessionsServicer):
+    """See ``proto/matchengine/v1/machine.proto``; ``draw_id`` gives the ids of new sessions."""
+
+    def __init__(self, node: RaftNode, expiry: SessionExpiry, draw_id: Callable[[], int] = draw_session_id) -> None:
+        self._node = node
+        self._machine = sessions_of(node)
+        self._requests = SessionRequests(node, self._machine)
+        self._expiry = expiry
+        self._draw_id = draw_id
+
+    @unary
+    async def Open(self, request: pb.OpenSessionRequest) -> pb.OpenSessionResponse:
+        """Open a session under a number that cannot be guessed."""
+        answer, detail = await open_session(self._node, request.client_name, self._draw_id)
+        return pb.OpenSessionResponse(session_id=answer.value, status=wire_status(answer.status), detail=detail)
+
+    @unary
+    async def KeepAlive(self, request: pb.KeepAliveRequest) -> pb.KeepAliveResponse:
+        """Show that the session's client is alive."""
+        require_positive("session_id", request.session_id)
+        return pb.KeepAliveResponse(status=wire_status(await self._requests.keep_alive(request.session_id)))
+
+    @unary
+    async def Close(self, request: pb.CloseSessionRequest) -> pb.CloseSessionResponse:
+        """End sessions and forget their answers."""
+        by_name = request.HasField("client_name")
+        if bool(request.session_id) + bool(request.number) + by_name != 1:
+            raise InvalidArgumentError("session_id, number, client_name: a request has exactly one of the three")
+        if request.session_id:
+            return pb.CloseSessionResponse(status=wire_status(await self._requests.close(request.session_id)))
+        await self._require_rules()
+        if by_name:
+            check_client_name(request.client_name)
+            answer = await self._requests.ask(end_named_envelope(request.client_name))
+        else:
+            answer = await self._requests.ask(end_session_envelope(request.number))
+            if not answer.value:
+                raise NotFoundError(f"number: no session {request.number} is open")
+        return pb.CloseSessionResponse(status=wire_status(answer.status), closed=answer.value)
+
+    async def _require_rules(self) -> None:
+        self._require_leader()
+        await require_level(self._node, "closing sessions by number or name", library=SESSION_RULES)
+
+    @unary
+    async def List(self, request: pb.ListSessionsRequest) -> pb.ListSessionsResponse:
+        """One page of the open sessions."""
+        require_at_most("limit", request.limit, MAX_LISTED, "sessions", "; ask again with `after`")
+        self._require_leader()
+        await self._node.read_index()
+        by_name = request.HasField("client_name")
+        found = sorted(
+            (
+                info
+                for info in self._machine.listing()
+                if info.number > request.after and (not by_name or info.name == request.client_name)
+            ),
+            key=lambda info: info.number,
+        )
+        idle_ns = self._expiry.idle_times_ns(time.monotonic_ns())
+        page = found[: request.limit or MAX_LISTED]
+        return pb.ListSessionsResponse(
+            sessions=(_shown(info, idle_ns.get(info.id)) for info in page), more=len(found) > len(page)
+        )
+
+    def _require_leader(self) -> None:
+        if not self._node.is_leader:
+            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
+
+
+async def open_session(node: RaftNode, given: str, draw_id: Callable[[], int]) -> tuple[SessionAnswer, str]:
+    """Open a session of the caller with the ``given`` name; returns the answer, and why it is a refusal if it is."""
+    name, machine = client_name(given), sessions_of(node)
+    check_client_name(name)
+    answer = await node.session_limit.admit(machine, lambda: SessionRequests(node, machine).open(given, draw_id))
+    return answer, _why_not_opened(answer.status, name, machine.limits)
+
+
+def check_client_name(name: str) -> None:
+    """Raise InvalidArgumentError for a name that is too long, with that of the client's certificate."""
+    require_at_most("client_name", len(name.encode()), MAX_CLIENT_NAME_BYTES, "bytes")
+
+
+def _why_not_opened(status: SessionStatus, name: str, limits: SessionLimits) -> str:
+    """Why a client gets no session, in words; empty for a client that gets one."""
+    if status is SessionStatus.TOO_MANY_OF_NAME:
+        return (
+            f"{limits.sessions_per_name} sessions are open under the client name {name!r}, and that is the limit for "
+            f"one name; close them (`matchengine session close --name NAME`) or use another name"
+        )
+    if status is SessionStatus.TOO_MANY_SESSIONS:
+        return (
+            f"{limits.sessions} sessions are open, and that is the limit of a cluster; close those that are not needed "
+            f"(`matchengine session list`)"
+        )
+    return ""
+
+
+def _shown(info: SessionInfo, idle_ns: float | None) -> pb.SessionInfo:
+    """What an operator sees: never the id, because anyone who knows it can write in the session."""
+    return pb.SessionInfo(
+        number=info.number,
+        client_name=info.name,
+        idle_seconds=None if idle_ns is None else idle_ns / 1e9,
+        answers=info.answers,
+        answer_bytes=info.answer_bytes,
+    )
+
+
+def add_sessions(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve sessions and end idle ones; raises TypeError unless ``node.machine`` is a SessionMachine."""
+    expiry = SessionExpiry(sessions_of(node), int(node.config.session_idle_s * 1e9))
+    node.on_leadership(lambda _leading: expiry.leadership_changed())
+    add_SessionsServicer_to_server(SessionsService(node, expiry), server)
+    machine = sessions_of(node)
+    node.add_metric("sessions", "Open sessions of clients.", lambda: len(machine))
+    node.add_metric("sessions_limit", "How many sessions may be open.", lambda: machine.limits.sessions)
+
+    def ended() -> dict[str, float]:
+        return {reason.name.lower(): count for reason, count in expiry.ended.items()}
+
+    text = "Sessions that were ended by others than their clients."
+    node.add_metric("sessions_ended_total", text, ended, "reason")
+    node.run_until_stopped(end_idle_sessions(node, expiry))
+    return (SERVICE,)

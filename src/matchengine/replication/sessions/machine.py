@@ -1,0 +1,453 @@
+"""The session machine, which wraps any state machine so that every command takes effect exactly once."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import starmap, takewhile
+from typing import Final, cast
+
+import msgspec
+
+from matchengine.errors import NewerVersionError
+from matchengine.replication.auth.identity import owner_of
+from matchengine.replication.contracts.levels import (
+    CLUSTER_IDENTITY,
+    COMPRESSED_COMMANDS,
+    GATHERED_COMMANDS,
+    KEYED_COMMANDS,
+    MAX_LEVEL,
+    SESSION_RULES,
+    Levels,
+    newest_levels,
+)
+from matchengine.replication.contracts.state_machine import (
+    Execution,
+    Interruptible,
+    Prompt,
+    StateMachine,
+    answers_of,
+    begin_state_hash,
+    bytes_to_copy,
+    finish,
+)
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions.bounded import BoundedTable, Ending
+from matchengine.replication.sessions.envelopes import (
+    ENVELOPE,
+    LAST_ENTRY,
+    LEVELS,
+    LEVELS_VERSION,
+    MAX_CLIENT_NAME_BYTES,
+    SESSION_OK,
+    EnvelopeKind,
+    LastEntry,
+    SessionCommand,
+    SessionStatus,
+    decode_compressed,
+    encode_answer,
+    expanded_size,
+)
+from matchengine.replication.sessions.gathered import decode_commands
+from matchengine.replication.sessions.gathered_execution import GatheredExecution
+from matchengine.replication.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
+from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
+from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
+from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
+
+
+class SessionInfo(msgspec.Struct, frozen=True, gc=False):
+    """An open session; ``number`` is the index of the entry that opened it, ``answers`` how many it holds."""
+
+    id: int
+    number: int
+    name: str
+    answers: int
+    answer_bytes: int
+
+
+class SessionMachine:
+    """A state machine that gives exactly-once commands to the machine inside it.
+
+    The inner machine sees entries whose ``data`` is the bare command.  Its snapshot is part of the session machine's.
+    """
+
+    def __init__(self, inner: StateMachine, limits: SessionLimits | None = None) -> None:
+        """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour."""
+        self.inner: Final = inner
+        self._begin_inner = _beginning_of(inner)
+        self._limits = limits
+        self._table = self._new_table(0)
+        self._first_answers = FirstAnswers(self.limits)
+        #: The cluster's feature levels as of the last entry.
+        self.levels = Levels()
+        #: The highest levels that this program can execute.
+        self.newest_levels = newest_levels(inner)
+        self._identity = 0
+        #: Called when the cluster has got its identity, on the thread that applies or restores.
+        self.on_identity: Callable[[], object] = lambda: None
+
+    def _new_table(self, library_level: int) -> SessionTable:
+        if library_level < SESSION_RULES:
+            return SessionTable(self._limits or LIMITS[0])
+        return BoundedTable(self._limits or LIMITS[SESSION_RULES])
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def __len__(self) -> int:
+        return len(self._table.sessions)
+
+    @property
+    def time(self) -> int:
+        """The greatest stamp of all entries, in nanoseconds since the epoch: equal on all replicas, and never falls."""
+        return self._table.now
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the cluster, as users see it; empty below library level 4."""
+        return f"{self._identity:016x}" if self._identity else ""
+
+    def has_idle_sessions(self, idle_ns: int, now_ns: int) -> bool:
+        """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``, so that an EXPIRE entry is due."""
+        return self._table.has_idle(idle_ns, now_ns)
+
+    def standing(self, session_id: int) -> SessionStatus:
+        """OK for an open session, otherwise how it ended, if that is known."""
+        return SessionStatus.OK if session_id in self._table.sessions else self._table.missing(session_id)
+
+    def client_of(self, session_id: int) -> str | None:
+        """The client name of an open session; None for any other."""
+        session = self._table.sessions.get(session_id)
+        return None if session is None else session.name
+
+    def count_of(self, identity: str) -> int:
+        """How many open sessions belong to an identity."""
+        return sum(owner_of(session.name) == identity for session in self._table.sessions.values())
+
+    def refusal(self, session_id: int, sequence: int, acknowledged: int) -> SessionStatus:
+        """The status with which a command will certainly be refused; OK if it may be executed.
+
+        For use before the command is proposed.  Entries that are not applied yet may change the table, so
+        UNKNOWN_SESSION is not certain: one of them may open the session.  None of them acknowledges more than this
+        command, because a client sends its commands in order.
+        """
+        session = self._table.sessions.get(session_id)
+        if session is None:
+            return self._table.missing(session_id)
+        if not self._table.is_full_with(len(session.answers), session.answer_bytes) or sequence <= session.last:
+            return SESSION_OK
+        if acknowledged <= session.acknowledged:
+            return SessionStatus.SESSION_FULL  # without a look at every answer, for clients that repeat it at once
+        full = self._table.is_full_with(*session.held_beyond(acknowledged))
+        return SessionStatus.SESSION_FULL if full else SessionStatus.OK
+
+    def room(self, client_name: str) -> SessionStatus:
+        """OK if one more session of this name can be opened, otherwise the status of the refusal."""
+        return self._table.room(client_name)
+
+    def listing(self) -> list[SessionInfo]:
+        """All open sessions."""
+        return [
+            SessionInfo(session_id, s.number, s.name, len(s.answers), s.answer_bytes)
+            for session_id, s in self._table.sessions.items()
+        ]
+
+    @property
+    def limits(self) -> SessionLimits:
+        """The bounds in force."""
+        return self._table.limits
+
+    @property
+    def has_session_rules(self) -> bool:
+        """Whether the rules of library level 1 are in force."""
+        return self.levels.library >= SESSION_RULES
+
+    def last_entries(self) -> list[LastEntry]:
+        """Every open session with its last entry; empty below library level 1, which does not record it."""
+        return list(self._table.last_entries()) if isinstance(self._table, BoundedTable) else []
+
+    def endings(self, after: int = 0) -> list[Ending]:
+        """The sessions that entries behind the index ``after`` have ended, as far as they are remembered."""
+        if not isinstance(self._table, BoundedTable):
+            return []
+        newest_first = takewhile(lambda ending: ending.index > after, reversed(self._table.endings.values()))
+        return list(newest_first)[::-1]
+
+    def state_hash(self) -> bytes:
+        """The inner machine's digest, which does not depend on sessions."""
+        return self.begin_state_hash()()
+
+    def begin_state_hash(self) -> Callable[[], bytes]:
+        """See :class:`matchengine.replication.contracts.state_machine.HashableLater`."""
+        return begin_state_hash(self.inner)
+
+    # --- StateMachine ----------------------------------------------------------------------
+
+    def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
+        """One answer per entry, as described in :mod:`matchengine.replication.sessions.envelopes`."""
+        return [whole(from_chunks(finish(self.begin(entry)))) for entry in entries]
+
+    def begin(self, entry: Entry) -> Execution:
+        """See :class:`matchengine.replication.contracts.state_machine.Interruptible`.
+
+        A command takes several steps if the inner machine supports that, and so does an entry with many commands.
+        """
+        begun = self._begin(entry)
+        return _Answered(begun) if isinstance(begun, ANSWER_TYPES) else begun
+
+    def expanded_size(self, entry: Entry) -> int:
+        """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
+        return expanded_size(entry.data)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """The session table, then the inner machine's chunks, in frames."""
+        return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, self.inner.snapshot())
+
+    def bytes_to_copy(self) -> int:
+        """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
+        return bytes_to_copy(self.inner)
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        """Replace table and inner state; raises ValueError for anything but a session snapshot."""
+        reader = SessionSnapshotReader(chunks)
+        self._require_executable(reader.levels, "snapshot")
+        table, levels = self._new_table(reader.levels.library), reader.levels
+        first_answers = FirstAnswers(table.limits)
+        with reader.read_into(table, first_answers) as inner:
+            self.inner.restore(inner)
+        self._table = table
+        self._first_answers = first_answers
+        self.levels = levels
+        self._identify(reader.identity)
+
+    def renew_identity(self, index: int, identity: int) -> None:
+        """Make this the state of another cluster, and raise the library level as far as an identity needs it.
+
+        Like :meth:`end_sessions`, this is not a command.
+        """
+        self._identity = 0
+        self._put_in_force(Levels(CLUSTER_IDENTITY, 0), index, identity)
+
+    def end_sessions(self, index: int) -> int:
+        """Close all sessions as of the entry with this index; returns how many.
+
+        This is not a command.  It changes the state with which a new cluster begins, before any node has it.
+        """
+        return self._table.end_all(index)
+
+    # --- one entry -------------------------------------------------------------------------
+
+    def _begin(self, entry: Entry) -> Answer | Execution:
+        data = entry.data
+        # Clocks of leaders differ, and time must not go back.  Even a malformed entry counts, on every replica alike.
+        self._table.now = max(self._table.now, min(entry.appended_at, LAST_STAMP))
+        if len(data) < ENVELOPE.size:
+            return encode_answer(SessionStatus.MALFORMED)
+        version, kind, reserved, session_id, sequence, acknowledged = ENVELOPE.unpack_from(data)
+        if version > LEVELS_VERSION:
+            raise NewerVersionError(
+                f"entry {entry.index}: session envelope version {version} is above {LEVELS_VERSION}"
+            )
+        if version == LEVELS_VERSION:
+            return self._raise_levels(entry.index, kind, Levels(sequence, acknowledged), session_id)
+        if version == 0 or reserved:
+            return encode_answer(SessionStatus.MALFORMED)
+        if kind == EnvelopeKind.COMMAND:
+            return self._command(entry, SessionCommand(session_id, sequence, acknowledged, data[ENVELOPE.size :]))
+        if kind == EnvelopeKind.COMMANDS and self.levels.library >= GATHERED_COMMANDS:
+            return self._gathered(entry)
+        if kind == EnvelopeKind.COMPRESSED_COMMAND and self.levels.library >= COMPRESSED_COMMANDS:
+            return self._compressed(entry)
+        return self._manage(kind, session_id, sequence, data[ENVELOPE.size :], entry.index)
+
+    def _manage(self, kind: int, session_id: int, sequence: int, payload: bytes, index: int) -> Answer:
+        """The answer to an entry that has no command."""
+        if kind == EnvelopeKind.OPEN:
+            return self._open(session_id, payload, index)
+        if kind == EnvelopeKind.KEEP_ALIVE:
+            return encode_answer(self._table.keep_alive(session_id, index))
+        if kind == EnvelopeKind.CLOSE:
+            return encode_answer(self._table.close(session_id))
+        if kind == EnvelopeKind.EXPIRE:
+            return self._expire(sequence)
+        if isinstance(self._table, BoundedTable):
+            return _bounded(self._table, kind, sequence, payload, index)
+        return encode_answer(SessionStatus.MALFORMED)
+
+    def _raise_levels(self, index: int, kind: int, asked: Levels, identity: int) -> Answer:
+        if kind != EnvelopeKind.RAISE_LEVELS or max(asked.library, asked.machine) > MAX_LEVEL:
+            return encode_answer(SessionStatus.MALFORMED)
+        self._require_executable(asked, f"entry {index}")
+        self._put_in_force(asked, index, identity)
+        return encode_answer(SessionStatus.OK, index, LEVELS.pack(self.levels.library, self.levels.machine))
+
+    def _put_in_force(self, levels: Levels, index: int, identity: int) -> None:
+        if self.levels.library < SESSION_RULES <= levels.library:
+            # The open sessions stay, under the new rules from this entry on.
+            bounded = BoundedTable(self._limits or LIMITS[SESSION_RULES])
+            bounded.adopt(self._table, index)
+            self._table = bounded
+        self.levels = self.levels.joined(levels)
+        if self.levels.library >= CLUSTER_IDENTITY and not self._identity:
+            self._identify(identity)
+
+    def _identify(self, identity: int) -> None:
+        self._identity = identity
+        if identity:
+            self.on_identity()
+
+    def _require_executable(self, levels: Levels, what: str) -> None:
+        if not self.newest_levels.covers(levels):
+            # To go on would mean to execute the following entries by older rules than the other replicas.
+            raise NewerVersionError(
+                f"{what}: the cluster's feature level is {levels}, this program executes up to {self.newest_levels}; "
+                "start this node with the newer program"
+            )
+
+    def _open(self, session_id: int, raw_name: bytes, index: int) -> Answer:
+        name = _name_of(raw_name)
+        if name is None:
+            return encode_answer(SessionStatus.MALFORMED)
+        return encode_answer(*self._table.open(session_id, name, index))
+
+    def _expire(self, idle_ns: int) -> Answer:
+        return encode_answer(SessionStatus.OK, self._table.expire(idle_ns))
+
+    def _gathered(self, entry: Entry) -> Answer | Execution:
+        commands = decode_commands(entry.data)
+        if commands is None:
+            return encode_answer(SessionStatus.MALFORMED)
+        return GatheredExecution(entry.index, commands, partial(self._command, entry))
+
+    def _compressed(self, entry: Entry) -> Answer | Execution:
+        command = decode_compressed(entry.data)
+        return encode_answer(SessionStatus.MALFORMED) if command is None else self._command(entry, command)
+
+    def _command(self, entry: Entry, command: SessionCommand, place: int = 0) -> Answer | Execution:
+        """Begin one command of ``entry``, or answer it at once."""
+        session = self._table.sessions.get(command.session_id)
+        if session is None:
+            return encode_answer(self._table.missing(command.session_id))
+        key = None
+        if command.acknowledged >= KEYED and self.levels.library >= KEYED_COMMANDS:
+            command, key = split_key(command)
+        admission = self._table.admit(session, entry.index, command.sequence, command.acknowledged)
+        if admission is not SESSION_OK:
+            return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
+        if key is None:
+            return self._execute(entry, session, command.payload, place)
+        return self._execute_once(entry, session, command.payload, place, key)
+
+    def _execute_once(
+        self, entry: Entry, session: Session, payload: bytes, place: int, key: IdempotencyKey
+    ) -> Answer | Execution:
+        first = self._first_answers.find(key, entry.index, place)
+        if first is not None:
+            return self._table.keep(session, first)
+        remember = partial(self._first_answers.remember, key, self._table.now)
+        begun = self._execute(entry, session, payload, place)
+        if not isinstance(begun, ANSWER_TYPES):
+            return _Remembered(begun, remember)
+        remember(begun)
+        return begun
+
+    def _execute(self, entry: Entry, session: Session, payload: bytes, place: int) -> Answer | Execution:
+        command = Entry(
+            entry.index,
+            entry.term,
+            entry.type,
+            payload,
+            entry.extensions,
+            entry.appended_at,
+            self.levels.machine,
+            session.name,
+        )
+        begun = self._begin_inner(command)
+        if isinstance(begun, bytes):
+            return self._table.keep(session, encode_answer(SESSION_OK, entry.index, begun, place))
+        return _Command(self._table, session, (entry.index, place), begun)
+
+
+def _beginning_of(machine: StateMachine) -> Callable[[Entry], bytes | Execution]:
+    """What begins a command in the cheapest way that ``machine`` has."""
+    if not isinstance(machine, Interruptible):
+        return partial(_answer_of, machine)
+    # By its class: a wrapper that has a ``begin`` of its own, and forwards other names, must see every command.
+    return cast("Prompt", machine).begin_or_answer if issubclass(type(machine), Prompt) else machine.begin
+
+
+def _answer_of(machine: StateMachine, entry: Entry) -> bytes:
+    return answers_of(machine, (entry,))[0]
+
+
+def _name_of(raw_name: bytes) -> str | None:
+    """A client's name, or None if it is too long or not UTF-8."""
+    try:
+        return raw_name.decode() if len(raw_name) <= MAX_CLIENT_NAME_BYTES else None
+    except UnicodeDecodeError:
+        return None
+
+
+def _bounded(table: BoundedTable, kind: int, number: int, payload: bytes, index: int) -> Answer:
+    """The answer to an entry of a kind that exists from library level 1 on."""
+    if kind == EnvelopeKind.EXPIRE_SESSIONS and len(payload) % LAST_ENTRY.size == 0:
+        idle = starmap(LastEntry, LAST_ENTRY.iter_unpack(payload))
+        return encode_answer(SessionStatus.OK, table.expire_sessions(idle, index))
+    if kind == EnvelopeKind.END_SESSIONS and number and not payload:
+        return encode_answer(SessionStatus.OK, table.end_number(number, index))
+    if kind == EnvelopeKind.END_SESSIONS and not number and (name := _name_of(payload)) is not None:
+        return encode_answer(SessionStatus.OK, table.end_named(name, index))
+    return encode_answer(SessionStatus.MALFORMED)
+
+
+class _Answered:
+    """The execution of an entry that was answered at once."""
+
+    __slots__ = ("_chunks",)
+
+    def __init__(self, answer: Answer) -> None:
+        self._chunks = (answer,) if isinstance(answer, bytes) else answer
+
+    def step(self) -> tuple[bytes, ...]:
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
+        return self._chunks
+
+
+class _Remembered:
+    """The execution of a command with an idempotency key, whose answer goes to ``remember`` as well."""
+
+    __slots__ = ("_execution", "_remember")
+
+    def __init__(self, execution: Execution, remember: Callable[[Answer], None]) -> None:
+        self._execution = execution
+        self._remember = remember
+
+    def step(self) -> tuple[bytes, ...] | None:
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
+        chunks = self._execution.step()
+        if chunks is not None:
+            self._remember(chunks)
+        return chunks
+
+
+class _Command:
+    """A session's next command while the inner machine executes it; meanwhile the table does not change.
+
+    ``where`` is the index of its entry and its place there.
+    """
+
+    __slots__ = ("_execution", "_session", "_table", "_where")
+
+    def __init__(self, table: SessionTable, session: Session, where: tuple[int, int], execution: Execution) -> None:
+        self._table = table
+        self._session = session
+        self._where = where
+        self._execution = execution
+
+    def step(self) -> tuple[bytes, ...] | None:
+        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
+        chunks = self._execution.step()
+        if chunks is None:
+            return None
+        index, place = self._where
+        return chunks_of(self._table.keep(self._session, encode_answer(SESSION_OK, index, from_chunks(chunks), place)))

@@ -1,0 +1,200 @@
+"""The table of open sessions, with the rules of library level 0.  ``bounded.py`` has those of level 1."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.replication.sessions.envelopes import SESSION_OK, SessionStatus
+from matchengine.util.answers import Answer, size_of
+
+#: The latest time that a snapshot can hold.  A leader's clock may be wrong by any amount, so stamps are cut to it.
+LAST_STAMP: Final = 2**63 - 1
+
+
+class SessionLimits(msgspec.Struct, frozen=True):
+    """Bounds on the session table.  They are replicated behaviour: those of a level, :data:`LIMITS`, never change."""
+
+    sessions: int = 4096
+    #: What one session may hold before it has to acknowledge.
+    answers_per_session: int = 1024
+    answer_bytes_per_session: int = 32 * 1024 * 1024
+    #: What all sessions may hold together.  At library level 0 a session may hold one answer beyond it.  From level 1
+    #: on, sessions that hold more than :attr:`allowance` are closed to make room.
+    answer_bytes: int = 128 * 1024 * 1024
+    #: From level 1 on: one client name, as that of a program in a loop, cannot take all sessions.
+    sessions_per_name: int = 1024
+    #: From level 1 on: how many ended sessions are remembered, with the reason.
+    endings: int = 4096
+    #: From level 4 on: the largest answer that is kept for an idempotency key, and what all keys may take together.
+    first_answer_bytes: int = 256 * 1024
+    first_answers_bytes: int = 32 * 1024 * 1024
+
+    @property
+    def allowance(self) -> int:
+        """The bytes that a session may hold without ever being closed to make room.
+
+        If every session holds this much, and one of them ``answer_bytes_per_session``, that makes ``answer_bytes``.
+        """
+        return max(0, self.answer_bytes - self.answer_bytes_per_session) // self.sessions
+
+
+#: The limits of library level 0, and those from level 1 on, which leave room for several answers to sweeps of 1,000,000
+#: orders, 176 MB each.
+LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
+
+
+class Session:
+    """One client's session.  ``answers`` maps sequence numbers to whole answers, in rising order.
+
+    ``number`` is the index of the entry that opened it, ``last`` the sequence of its last executed command.  Expiry
+    uses ``last_active``, the log's time at its last entry, at library level 0, and ``last_entry``, the index of that
+    entry, from level 1 on.
+    """
+
+    __slots__ = (
+        "acknowledged",
+        "answer_bytes",
+        "answers",
+        "last",
+        "last_active",
+        "last_entry",
+        "name",
+        "number",
+    )
+
+    def __init__(self, name: str, number: int, now: int) -> None:
+        self.name = name
+        self.number = number
+        self.last = 0
+        self.acknowledged = 0
+        self.last_active = now
+        self.last_entry = number
+        self.answers: dict[int, Answer] = {}
+        self.answer_bytes = 0
+
+    def acknowledge(self, sequence: int) -> int:
+        """Drop the answers up to ``sequence``; returns the bytes freed."""
+        freed = 0
+        while self.acknowledged < sequence and self.acknowledged < self.last:
+            self.acknowledged += 1
+            freed += size_of(self.answers.pop(self.acknowledged))
+        self.answer_bytes -= freed
+        return freed
+
+    def held_beyond(self, acknowledged: int) -> tuple[int, int]:
+        """(answers, bytes) that it would hold if everything up to ``acknowledged`` were acknowledged."""
+        kept = [size_of(answer) for sequence, answer in self.answers.items() if sequence > acknowledged]
+        return len(kept), sum(kept)
+
+
+class SessionTable:
+    """All open sessions.  ``now`` is the greatest stamp seen in the log, in nanoseconds."""
+
+    def __init__(self, limits: SessionLimits) -> None:
+        self.limits = limits
+        self.now = 0
+        self.sessions: dict[int, Session] = {}
+        #: Bytes of the answers of all sessions.
+        self.answer_bytes = 0
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def has_idle(self, idle_ns: int, now_ns: int) -> bool:
+        """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``."""
+        return any(now_ns - s.last_active > idle_ns for s in self.sessions.values())
+
+    def missing(self, session_id: int) -> SessionStatus:
+        """The status for a session that is not open."""
+        del session_id  # this level does not remember ended sessions
+        return SessionStatus.UNKNOWN_SESSION
+
+    def room(self, name: str) -> SessionStatus:
+        """OK if one more session of this name can be opened, otherwise the status of the refusal."""
+        del name  # this level has no bound per name
+        full = len(self.sessions) >= self.limits.sessions
+        return SessionStatus.TOO_MANY_SESSIONS if full else SessionStatus.OK
+
+    def is_full(self, session: Session) -> bool:
+        """Whether a session that holds answers must acknowledge some before it may execute another command."""
+        beyond_all = self.answer_bytes >= self.limits.answer_bytes
+        return beyond_all or self.is_full_with(len(session.answers), session.answer_bytes)
+
+    def is_full_with(self, answers: int, answer_bytes: int) -> bool:
+        """Whether a session with this many answers and bytes is full, regardless of what others hold."""
+        limits = self.limits
+        return answers >= limits.answers_per_session or answer_bytes >= limits.answer_bytes_per_session
+
+    # --- changing --------------------------------------------------------------------------
+
+    def open(self, session_id: int, name: str, index: int) -> tuple[SessionStatus, int]:
+        """Open a session, whose id is the index of the entry that opens it."""
+        del session_id
+        status = self.room(name)
+        if status is not SessionStatus.OK:
+            return status, 0
+        self.sessions[index] = Session(name, index, self.now)
+        return status, index
+
+    def keep_alive(self, session_id: int, index: int) -> SessionStatus:
+        """Note that the session's client is alive."""
+        session = self.sessions.get(session_id)
+        if session is None:
+            return self.missing(session_id)
+        session.last_active = self.now
+        session.last_entry = index
+        return SessionStatus.OK
+
+    def close(self, session_id: int) -> SessionStatus:
+        """Remove the session and its answers."""
+        session = self.sessions.pop(session_id, None)
+        if session is None:
+            return self.missing(session_id)
+        self.answer_bytes -= session.answer_bytes
+        return SessionStatus.OK
+
+    def end_all(self, index: int) -> int:
+        """Close all sessions, at the entry with this index; returns how many."""
+        del index  # this level does not remember ended sessions
+        ended = list(self.sessions)
+        for session_id in ended:
+            self.close(session_id)
+        return len(ended)
+
+    def expire(self, idle_ns: int) -> int:
+        """Close every session idle for longer than ``idle_ns`` of log time; returns how many there were."""
+        idle = [i for i, s in self.sessions.items() if self.now - s.last_active > idle_ns]
+        for session_id in idle:
+            self.close(session_id)
+        return len(idle)
+
+    def admit(self, session: Session, index: int, sequence: int, acknowledged: int) -> SessionStatus | Answer:
+        """Decide on the command at ``index``: OK to execute it now, its first answer if it is a retry, or a refusal."""
+        # Even a refused command shows that the client is alive, and its acknowledgement counts.
+        session.last_active = self.now
+        session.last_entry = index
+        self.answer_bytes -= session.acknowledge(acknowledged)
+        if sequence <= session.acknowledged:
+            return SessionStatus.ALREADY_ACKNOWLEDGED
+        if sequence <= session.last:
+            return session.answers[sequence]
+        if sequence != session.last + 1:
+            # A command before it was lost.  Executing this one would change the order in which the client sent them.
+            return SessionStatus.SEQUENCE_GAP
+        # A session without answers may always execute a command, or the others could lock it out.
+        return SessionStatus.SESSION_FULL if session.answers and self.is_full(session) else SESSION_OK
+
+    def keep(self, session: Session, answer: Answer) -> Answer:
+        """Keep the answer to the session's next command, and return it."""
+        session.last += 1
+        session.answers[session.last] = answer
+        size = size_of(answer)
+        session.answer_bytes += size
+        self.answer_bytes += size
+        if self.answer_bytes > self.limits.answer_bytes:
+            self._make_room(session)
+        return answer
+
+    def _make_room(self, executing: Session) -> None:
+        """Close no session: at this level, :meth:`is_full` refuses further commands instead."""

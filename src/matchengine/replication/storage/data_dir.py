@@ -1,0 +1,245 @@
+"""The data directory: one owner, one node id, one format version.
+
+The process holds ``lock`` as long as it runs.  ``node.json`` names the owner, and says whether the directory is
+complete. A directory becomes complete when all files have been created, before any of them has state.  From then on a
+missing file has been lost.  It also has the identity of the cluster, which a starting node needs before its state.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from pathlib import Path
+
+import msgspec
+
+from matchengine.errors import DataDirError, DataDirInUseError
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.storage.files import (
+    FileSystem,
+    NotRegularError,
+    OsFileSystem,
+    advice,
+    make_directory,
+    read_file,
+    replace_file,
+    temporary_path,
+)
+
+FORMAT_VERSION = 2
+_FIRST_VERSION = 1  # without ``complete``
+_NODE_FILE_LIMIT = 64 * 1024
+_NODE_ID_LIMIT = 255
+
+
+class _NodeFile(msgspec.Struct, omit_defaults=True):
+    engine: str
+    format: int
+    node_id: str
+    complete: bool | None = None
+    cluster_id: str = ""
+
+
+class DataDir:
+    """An opened, locked data directory."""
+
+    def __init__(self, fs: FileSystem, path: Path, lock: int, owner: _NodeFile) -> None:
+        self.path = path
+        self._fs = fs
+        self._lock: int | None = lock
+        self._owner = owner
+        #: Held while node.json is replaced, which must end before the directory is released.
+        self._writing = threading.Lock()
+
+    @property
+    def log_path(self) -> Path:
+        """Directory of the log's segments."""
+        return self.path / "log"
+
+    @property
+    def snapshots_path(self) -> Path:
+        """Directory of the snapshots."""
+        return self.path / "snapshots"
+
+    @property
+    def stable_path(self) -> Path:
+        """File of term and vote."""
+        return self.path / "stable"
+
+    @property
+    def log_end_path(self) -> Path:
+        """File of the log's durable end."""
+        return self.path / "log-end"
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all files have been created; False in a new directory and in one of the first format version."""
+        return self._owner.complete is True
+
+    @property
+    def peers_path(self) -> Path:
+        """File with which an operator forces a new configuration."""
+        return self.path / "peers.json"
+
+    @classmethod
+    def open(
+        cls,
+        path: Path,
+        node_id: str,
+        *,
+        create: bool = True,
+        fs: FileSystem | None = None,
+        engine: EngineName = EngineName.MATCHENGINE,
+    ) -> DataDir:
+        """Lock the directory of node ``node_id``, and create it if ``create`` is set.
+
+        Raises DataDirError if the directory belongs to another node or engine, or cannot be used.
+        """
+        fs = fs if fs is not None else OsFileSystem()
+        if not 0 < len(node_id.encode()) <= _NODE_ID_LIMIT:
+            raise DataDirError(f"node id {node_id!r}: must have 1 to {_NODE_ID_LIMIT} bytes")
+        try:
+            return cls._open(fs, path, _NodeFile(engine.value, FORMAT_VERSION, node_id, complete=False), create)
+        except (NotRegularError, IsADirectoryError) as error:
+            raise DataDirError(f"{path}: {error}; {advice(error)}") from error
+        except OSError as error:
+            raise DataDirError(f"{path}: {error}; choose a directory that this user can read and write") from error
+
+    @classmethod
+    def _open(cls, fs: FileSystem, path: Path, owner: _NodeFile, create: bool) -> DataDir:
+        if create and not fs.exists(_node_file(path)):
+            make_directory(fs, path)
+        _refuse_foreign(fs, path, create)
+        handle = fs.create(path / "lock")
+        try:
+            _take_lock(fs, handle, path)
+            found = _claim(fs, path, owner)
+            # A killed process may have renamed files without syncing the directory.
+            fs.fsync_dir(path)
+        except BaseException:
+            fs.close(handle)
+            raise
+        return cls(fs, path, handle, found)
+
+    def complete(self) -> None:
+        """Mark the directory complete: all files exist and are durable.  Older programs refuse it from now on."""
+        self._change(format=FORMAT_VERSION, complete=True)
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the node's cluster; empty until it was kept."""
+        return self._owner.cluster_id
+
+    def keep_cluster_id(self, cluster_id: str) -> None:
+        """Write the identity of the node's cluster, on any thread; raises OSError."""
+        self._change(cluster_id=cluster_id)
+
+    def _change(self, **fields: object) -> None:
+        with self._writing:
+            owner = msgspec.structs.replace(self._owner, **fields)
+            if owner != self._owner and self._lock is not None:
+                replace_file(self._fs, _node_file(self.path), _encode(owner))
+                self._owner = owner
+
+    @property
+    def lock(self) -> int:
+        """The descriptor of the lock.  A child process that inherits it holds the lock as well."""
+        assert self._lock is not None
+        return self._lock
+
+    def close(self) -> None:
+        """Release the lock."""
+        with self._writing:
+            if self._lock is not None:
+                self._fs.close(self._lock)
+                self._lock = None
+
+
+def is_used(path: Path) -> bool:
+    """Whether a node has been started on this directory."""
+    return os.path.exists(_node_file(path))
+
+
+def _node_file(path: Path) -> Path:
+    return path / "node.json"
+
+
+def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
+    """Refuse a directory that belongs to another program before anything is written to it."""
+    if fs.exists(_node_file(path)):
+        return
+    if not create:
+        raise DataDirError(f"{path}: no node.json found, so this is not a node's directory; check the path")
+    ours = {"lock", temporary_path(_node_file(path)).name}
+    foreign = sorted(set(fs.listdir(path)) - ours)
+    if foreign:
+        kind, advice = _judge(set(foreign))
+        raise DataDirError(f"{path}: {kind} (found {', '.join(foreign[:5])}); {advice}")
+
+
+def _judge(found: set[str]) -> tuple[str, str]:
+    """What a directory without node.json probably is, and what to do."""
+    if {"log", "log-end", "stable"} & found:  # HashiCorp Raft also has snapshots, but none of these
+        return "is a node's directory that has lost its node.json", "restore the file from a copy"
+    if {"raft.db", "logs.dat", "stable.dat", "snapshots"} & found:
+        return "looks like a HashiCorp Raft directory", "choose an empty directory"
+    return "is not empty and has no node.json", "choose an empty directory"
+
+
+def _take_lock(fs: FileSystem, handle: int, path: Path) -> None:
+    if not fs.lock(handle):
+        raise DataDirInUseError(f"{path}: another process uses this directory; stop it, or choose another directory")
+
+
+def _encode(owner: _NodeFile) -> bytes:
+    return msgspec.json.encode(owner) + b"\n"
+
+
+def _load(fs: FileSystem, file: Path) -> _NodeFile:
+    try:
+        return msgspec.json.decode(read_file(fs, file, _NODE_FILE_LIMIT), type=_NodeFile)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise DataDirError(f"{file}: {error}; restore the file from a copy, or choose an empty directory") from error
+
+
+def owner_of(path: Path, fs: FileSystem) -> str:
+    """The id of the node to which the directory belongs; raises DataDirError if it belongs to none."""
+    try:
+        _refuse_foreign(fs, path, create=False)
+        return _load(fs, _node_file(path)).node_id
+    except OSError as error:
+        raise DataDirError(f"{path}: {error}; check the path") from error
+
+
+def _claim(fs: FileSystem, path: Path, owner: _NodeFile) -> _NodeFile:
+    """Write the owner into node.json, or check it; returns the content of the file."""
+    file = _node_file(path)
+    if not fs.exists(file):
+        replace_file(fs, file, _encode(owner))
+        return owner
+    found = _load(fs, file)
+    if found.engine != owner.engine:
+        raise DataDirError(
+            f"{file}: the directory belongs to engine {found.engine!r}, not {owner.engine!r}; "
+            "start it with that engine, or join with a new id and an empty directory"
+        )
+    _check_format(file, found)
+    if found.node_id != owner.node_id:
+        raise DataDirError(
+            f"{file}: the directory belongs to node {found.node_id!r}, not {owner.node_id!r}; "
+            "start with that id, or choose another directory"
+        )
+    return found
+
+
+def _check_format(file: Path, found: _NodeFile) -> None:
+    if not _FIRST_VERSION <= found.format <= FORMAT_VERSION:
+        raise DataDirError(
+            f"{file}: format version {found.format}, this program reads {_FIRST_VERSION} to {FORMAT_VERSION}; "
+            "use the program that wrote it, or choose an empty directory"
+        )
+    if (found.complete is None) is not (found.format == _FIRST_VERSION):
+        raise DataDirError(
+            f"{file}: format version {found.format} {'lacks' if found.complete is None else 'has no'} `complete`; "
+            "restore the file from a copy, or choose an empty directory"
+        )

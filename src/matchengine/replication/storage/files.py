@@ -1,0 +1,342 @@
+"""The interface between storage and the operating system.
+
+The log, the stable store, the snapshots and the data directory access the disk only through a :class:`FileSystem`, so a
+simulator can record calls, lose data or inject errors.  Its methods raise ``OSError``; a :class:`Fuse` turns the first
+error into the end of the node.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import stat
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from itertools import takewhile
+from pathlib import Path
+from types import TracebackType
+from typing import Protocol
+
+from matchengine.errors import StorageError
+from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.storage.spare_files import SPARE_FILES
+
+TEMPORARY_SUFFIX = ".tmp"
+
+
+class FileSystem(Protocol):
+    """System calls on files (named by handles) and directories (named by paths)."""
+
+    def create(self, path: Path) -> int:
+        """Create ``path``, or truncate it, for reading and writing by its owner only."""
+        ...
+
+    def open(self, path: Path, *, writable: bool = False) -> int:
+        """Open an existing file."""
+        ...
+
+    def close(self, handle: int) -> None:
+        """Release a handle."""
+        ...
+
+    def size(self, handle: int) -> int:
+        """Length of the file in bytes."""
+        ...
+
+    def pread(self, handle: int, size: int, offset: int) -> bytes:
+        """Up to ``size`` bytes; fewer only at the end of the file."""
+        ...
+
+    def pwrite(self, handle: int, data: bytes, offset: int) -> int:
+        """Write ``data`` and return the number of written bytes."""
+        ...
+
+    def fallocate(self, handle: int, size: int) -> None:
+        """Reserve disk blocks for the first ``size`` bytes; new ones read as zero."""
+        ...
+
+    def fdatasync(self, handle: int) -> None:
+        """Make the file's bytes durable."""
+        ...
+
+    def fsync(self, handle: int) -> None:
+        """Make the file's bytes and its inode durable."""
+        ...
+
+    def lock(self, handle: int) -> bool:
+        """Take the exclusive lock of the file without waiting; returns False if another process holds it."""
+        ...
+
+    def rename(self, source: Path, target: Path) -> None:
+        """Replace ``target`` atomically; durable after :meth:`fsync_dir`."""
+        ...
+
+    def unlink(self, path: Path) -> None:
+        """Remove a file; durable after :meth:`fsync_dir`."""
+        ...
+
+    def mkdir(self, path: Path) -> None:
+        """Create a directory for its owner only; durable after :meth:`fsync_dir` of its parent, which must exist."""
+        ...
+
+    def listdir(self, path: Path) -> list[str]:
+        """Names in a directory, in any order."""
+        ...
+
+    def exists(self, path: Path) -> bool:
+        """Whether ``path`` exists."""
+        ...
+
+    def fsync_dir(self, path: Path) -> None:
+        """Make the names in a directory durable."""
+        ...
+
+
+class NotRegularError(OSError):
+    """The path is not a regular file.  Opening a named pipe, for example, would wait for a writer."""
+
+
+class OsFileSystem:
+    """The real file system."""
+
+    def create(self, path: Path) -> int:
+        """See :meth:`FileSystem.create`."""
+        return _open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
+
+    def open(self, path: Path, *, writable: bool = False) -> int:
+        """See :meth:`FileSystem.open`."""
+        return _open(path, os.O_RDWR if writable else os.O_RDONLY)
+
+    def close(self, handle: int) -> None:
+        """See :meth:`FileSystem.close`."""
+        SPARE_FILES.close(handle)
+
+    def size(self, handle: int) -> int:
+        """See :meth:`FileSystem.size`."""
+        return os.fstat(handle).st_size
+
+    def pread(self, handle: int, size: int, offset: int) -> bytes:
+        """See :meth:`FileSystem.pread`."""
+        data = os.pread(handle, size, offset)
+        if len(data) == size or not data:
+            return data
+        return data + self.pread(handle, size - len(data), offset + len(data))
+
+    def pwrite(self, handle: int, data: bytes, offset: int) -> int:
+        """See :meth:`FileSystem.pwrite`."""
+        return os.pwrite(handle, data, offset)
+
+    def fallocate(self, handle: int, size: int) -> None:
+        """See :meth:`FileSystem.fallocate`."""
+        if hasattr(os, "posix_fallocate"):
+            os.posix_fallocate(handle, 0, size)
+            return
+        # Zeros that are written take their blocks; a file that is only made longer would find the disk full later.
+        while (end := self.size(handle)) < size:
+            os.pwrite(handle, bytes(min(size - end, 2**20)), end)
+
+    def fdatasync(self, handle: int) -> None:
+        """See :meth:`FileSystem.fdatasync`."""
+        getattr(os, "fdatasync", _fsync)(handle)
+
+    def fsync(self, handle: int) -> None:
+        """See :meth:`FileSystem.fsync`."""
+        _fsync(handle)
+
+    def lock(self, handle: int) -> bool:
+        """See :meth:`FileSystem.lock`."""
+        try:
+            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        return True
+
+    def rename(self, source: Path, target: Path) -> None:
+        """See :meth:`FileSystem.rename`."""
+        os.rename(source, target)
+
+    def unlink(self, path: Path) -> None:
+        """See :meth:`FileSystem.unlink`."""
+        os.unlink(path)
+
+    def mkdir(self, path: Path) -> None:
+        """See :meth:`FileSystem.mkdir`."""
+        os.mkdir(path, 0o700)
+
+    def listdir(self, path: Path) -> list[str]:
+        """See :meth:`FileSystem.listdir`."""
+        return os.listdir(path)
+
+    def exists(self, path: Path) -> bool:
+        """See :meth:`FileSystem.exists`."""
+        return os.path.lexists(path)
+
+    def fsync_dir(self, path: Path) -> None:
+        """See :meth:`FileSystem.fsync_dir`."""
+        handle = SPARE_FILES.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            _fsync(handle)
+        finally:
+            SPARE_FILES.close(handle)
+
+
+def _fsync(handle: int) -> None:
+    # The fsync of macOS leaves the data in the cache of the drive.
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)
+    else:
+        os.fsync(handle)
+
+
+def _open(path: Path, flags: int) -> int:
+    handle = SPARE_FILES.open(path, flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
+    if not stat.S_ISREG(os.fstat(handle).st_mode):
+        SPARE_FILES.close(handle)
+        raise NotRegularError(errno.EINVAL, "not a regular file", str(path))
+    return handle
+
+
+class Fuse:
+    """Makes the first failure final: after it, every guarded call raises StorageError.
+
+    After a failed write or sync the state of the pages is unknown, so a retry could acknowledge data that is not on the
+    disk.
+    """
+
+    def __init__(self) -> None:
+        self._blown: StorageError | None = None
+        self._watcher: Callable[[StorageError], None] = lambda _error: None
+
+    def watch(self, watcher: Callable[[StorageError], None]) -> None:
+        """Call ``watcher`` with the first failure, on the thread that hits it, or now if it has already happened."""
+        self._watcher = watcher
+        if self._blown is not None:
+            watcher(self._blown)
+
+    @property
+    def is_blown(self) -> bool:
+        """Whether a failure has happened and all guarded calls are refused."""
+        return self._blown is not None
+
+    def guard(self, doing: str) -> AbstractContextManager[None]:
+        """Run the body as the step ``doing``.  Any error blows the fuse, and an OSError becomes a StorageError."""
+        if self._blown is not None:
+            raise StorageError(f"storage is disabled after an earlier failure: {self._blown}") from self._blown
+        return _Step(self, doing)
+
+    def blow(self, failure: StorageError) -> None:
+        """Record the first failure; later ones are ignored."""
+        if self._blown is None:
+            self._blown = failure
+            self._watcher(failure)
+
+
+class _Step:
+    """A guarded step.  A class, because a generator-based context manager costs more than a small step itself."""
+
+    __slots__ = ("_doing", "_fuse")
+
+    def __init__(self, fuse: Fuse, doing: str) -> None:
+        self._fuse = fuse
+        self._doing = doing
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if isinstance(error, StorageError):
+            self._fuse.blow(error)
+        elif isinstance(error, OSError):
+            failure = StorageError(f"{self._doing}: {error}; {advice(error)}")
+            self._fuse.blow(failure)
+            raise failure from error
+        elif isinstance(error, Exception):
+            self._fuse.blow(StorageError(f"{self._doing}: {error!r}"))
+
+
+def advice(error: OSError) -> str:
+    """What the operator can do about the error."""
+    if isinstance(error, NotRegularError | IsADirectoryError | NotADirectoryError):
+        return f"move it away and restore the file from a copy, or {REJOIN}"
+    if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return "free disk space, then restart the node"
+    return "check the disk, then restart the node; if the disk is failing, replace it and join as a new node"
+
+
+def write_all(fs: FileSystem, handle: int, data: bytes, offset: int) -> None:
+    """Write all of ``data``; raises OSError for a short write, which means that the disk is full or failing."""
+    written = fs.pwrite(handle, data, offset)
+    if written != len(data):
+        # A full disk takes what fits.  The system gives the reason only for a write of which it takes nothing.
+        fs.pwrite(handle, data[written:], offset + written)
+        raise OSError(errno.EIO, f"short write of {written} instead of {len(data)} bytes at offset {offset}")
+
+
+def read_file(fs: FileSystem, path: Path, limit: int) -> bytes:
+    """The first ``limit`` bytes of the file, or all of it if it is shorter."""
+    with reading(fs, path) as handle:
+        return fs.pread(handle, min(fs.size(handle), limit), 0)
+
+
+@contextmanager
+def reading(fs: FileSystem, path: Path) -> Iterator[int]:
+    """A handle for reading ``path``, closed at the end."""
+    handle = fs.open(path)
+    try:
+        yield handle
+    finally:
+        fs.close(handle)
+
+
+def replace_file(fs: FileSystem, path: Path, data: bytes) -> None:
+    """Replace the content of ``path`` by ``data`` atomically; durable on return."""
+    temporary = temporary_path(path)
+    handle = fs.create(temporary)
+    try:
+        write_all(fs, handle, data, 0)
+        fs.fsync(handle)
+    finally:
+        fs.close(handle)
+    publish(fs, temporary, path)
+
+
+def publish(fs: FileSystem, temporary: Path, path: Path) -> None:
+    """Give a finished, synced temporary file its name, durably."""
+    fs.rename(temporary, path)
+    fs.fsync_dir(path.parent)
+
+
+def make_directory(fs: FileSystem, path: Path) -> None:
+    """Create ``path`` and missing parents; durable on return, also if another process created them.
+
+    A process that was killed between creating a directory and syncing it leaves one that a power loss can remove.
+    """
+    missing = [*takewhile(lambda level: not fs.exists(level), (path, *path.parents))]
+    # If the parent may not be read, no process of ours has created anything in it.
+    with suppress(PermissionError):
+        fs.fsync_dir((missing[-1].parent if missing else path).parent)
+    for level in reversed(missing):
+        with suppress(FileExistsError):  # another node may create a common parent at the same time
+            fs.mkdir(level)
+        fs.fsync_dir(level.parent)
+
+
+def temporary_path(path: Path) -> Path:
+    """The name under which the file ``path`` is written before it is renamed."""
+    return path.with_name(path.name + TEMPORARY_SUFFIX)
+
+
+def open_directory(fs: FileSystem, path: Path) -> None:
+    """Create ``path`` if necessary, remove unfinished files, and make the names in it durable.
+
+    A killed process may have renamed or removed files without syncing the directory.  New data must not depend on names
+    that a power loss could still revert.
+    """
+    make_directory(fs, path)
+    for name in fs.listdir(path):
+        if name.endswith(TEMPORARY_SUFFIX):
+            fs.unlink(path / name)
+    fs.fsync_dir(path)

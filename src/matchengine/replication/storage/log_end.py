@@ -1,0 +1,137 @@
+"""The record of the newest durable entry, in a file beside the log.
+
+A crash can tear the last write to the log, which then ends earlier.  Without this record, a log whose acknowledged end
+was lost would look the same.  The record is a lower bound: it names an entry only after that entry is durable, and it
+is moved back and synced before entries are truncated.  After any crash the log reaches at least the recorded entry; if
+it does not, entries have been lost.
+
+The record is written after every sync of the log, but not synced itself.  It survives the end of the process; a power
+loss may leave an older record.  It has index and term, because in Raft these identify an entry and all entries before
+it.
+
+The file has two slots, written in turn, so that a torn sector leaves one intact.  The slot with the greatest index is
+the newest, because both are written and synced when the index decreases.
+"""
+
+from __future__ import annotations
+
+import logging
+import struct
+from pathlib import Path
+from typing import Final
+
+from google_crc32c import extend
+
+from matchengine.errors import CorruptionError
+from matchengine.replication.raft.types import Index, Term
+from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.storage.files import FileSystem, read_file, replace_file, write_all
+
+FORMAT_VERSION = 1
+_MAGIC: Final = b"MELOGEND"
+_RECORD: Final = struct.Struct("<8sIQQ")  # magic, format version, index, term; then a CRC32C
+_CHECKSUM: Final = struct.Struct("<I")
+_RECORD_BYTES: Final = _RECORD.size + _CHECKSUM.size
+#: The sector size of current disks, so that no write touches both slots.
+_SLOT_BYTES: Final = 4096
+_FILE_BYTES: Final = 2 * _SLOT_BYTES
+#: Every so many records the file is synced, which limits how old a record can be after a power loss.
+SYNC_EVERY = 1024
+
+_logger = logging.getLogger(__name__)
+
+
+class LogEnd:
+    """The record in the file ``path``: index and term of the newest entry known to be durable, 0 for none.
+
+    ``term`` is 0 if the entry is not in the log.  The methods raise ``OSError``; the log guards them with its fuse.
+    """
+
+    def __init__(self, fs: FileSystem, path: Path) -> None:
+        self._fs = fs
+        self.path = path
+        self.index: Index = 0
+        self.term: Term = 0
+        self._handle: int | None = None
+        #: A record that was not loaded is ignored: an older program may have continued after an interrupted upgrade.
+        self._exists = False
+        self._slot = 0
+        self._unsynced = 0
+
+    def load(self) -> None:
+        """Read the record; raises CorruptionError if the file is missing or both slots are damaged."""
+        if not self._fs.exists(self.path):
+            raise CorruptionError(f"{self.path}: the record of the log's end is gone; {REJOIN}")
+        data = read_file(self._fs, self.path, _FILE_BYTES + 1)
+        if len(data) != _FILE_BYTES:
+            raise CorruptionError(f"{self.path}: the file does not have {_FILE_BYTES} bytes; {REJOIN}")
+        slots = [slot for start in (0, _SLOT_BYTES) if (slot := self._decode(data, start)) is not None]
+        if not slots:
+            raise CorruptionError(f"{self.path}, offset 0: the record of the log's end is damaged; {REJOIN}")
+        if len(slots) == 1:
+            text = "%(path)s: one of the two copies of the record is damaged; using the other"
+            _logger.warning(text, {"path": self.path})
+        self.index, self.term = max(slots)
+        self._exists = True
+
+    def settle(self, index: Index, term: Term) -> None:
+        """Set the end of the log to ``index``, which may be lower than before; durable on return."""
+        record = _encode(index, term)
+        if not self._exists:
+            replace_file(self._fs, self.path, record.ljust(_SLOT_BYTES, b"\0") * 2)
+            self._exists = True
+        else:
+            self._write_both(record)
+        self._unsynced = 0
+        self.index, self.term = index, term
+
+    def _write_both(self, record: bytes) -> None:
+        """Write both slots even if they are unchanged: after an earlier failed sync, syncing alone has no effect."""
+        handle = self._opened()
+        for start in (0, _SLOT_BYTES):
+            write_all(self._fs, handle, record, start)
+        self._fs.fdatasync(handle)
+
+    def note(self, index: Index, term: Term) -> None:
+        """Record that the log is durable up to ``index``, which is greater than before."""
+        self._slot = _SLOT_BYTES - self._slot
+        write_all(self._fs, self._opened(), _encode(index, term), self._slot)
+        self.index, self.term = index, term
+        self._unsynced += 1
+        if self._unsynced >= SYNC_EVERY:
+            self.sync()
+
+    def sync(self) -> None:
+        """Make the record durable if it has changed."""
+        if self._handle is not None and self._unsynced:
+            self._fs.fdatasync(self._handle)
+            self._unsynced = 0
+
+    def close(self) -> None:
+        """Release the file."""
+        if self._handle is not None:
+            self._fs.close(self._handle)
+            self._handle = None
+
+    def _opened(self) -> int:
+        if self._handle is None:
+            self._handle = self._fs.open(self.path, writable=True)
+        return self._handle
+
+    def _decode(self, data: bytes, start: int) -> tuple[Index, Term] | None:
+        """Index and term of a slot, None if it is damaged; raises CorruptionError for an unknown format version."""
+        record = data[start : start + _RECORD_BYTES]
+        magic, version, index, term = _RECORD.unpack_from(record)
+        if magic != _MAGIC or record[_RECORD.size :] != _CHECKSUM.pack(extend(0, record[: _RECORD.size])):
+            return None
+        if version != FORMAT_VERSION:
+            raise CorruptionError(
+                f"{self.path}, offset {start}: the record has format version {version}, "
+                f"this program reads {FORMAT_VERSION}; use the program that wrote it"
+            )
+        return index, term
+
+
+def _encode(index: Index, term: Term) -> bytes:
+    checked = _RECORD.pack(_MAGIC, FORMAT_VERSION, index, term)
+    return checked + _CHECKSUM.pack(extend(0, checked))

@@ -1,0 +1,77 @@
+"""Term and vote in one checksummed file, which is replaced atomically."""
+
+from __future__ import annotations
+
+import struct
+from pathlib import Path
+
+from google_crc32c import extend
+
+from matchengine.errors import CorruptionError
+from matchengine.replication.raft.types import HardState
+from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.storage.files import FileSystem, Fuse, read_file, replace_file
+
+FORMAT_VERSION = 1
+_MAGIC = b"MESTABLE"
+_RECORD = struct.Struct("<8sIQH")  # magic, format version, term, bytes of the vote; then the vote and a CRC32C
+_CHECKSUM = struct.Struct("<I")
+_LONGEST = _RECORD.size + 0xFFFF + _CHECKSUM.size
+_GONE = f"without it the node could vote twice: {REJOIN}"
+_REMEDY = f"do not delete it, the node could vote twice: {REJOIN}"
+
+
+class StableFile:
+    """Term and vote in the file ``path``.
+
+    With ``must_exist``, a missing file has been lost.
+    """
+
+    def __init__(self, fs: FileSystem, path: Path, fuse: Fuse, *, must_exist: bool = False) -> None:
+        self._fs = fs
+        self._path = path
+        self._fuse = fuse
+        self._must_exist = must_exist
+
+    def begin(self) -> None:
+        """Create the first record if there is none; from then on the file must exist."""
+        with self._fuse.guard(f"writing {self._path}"):
+            if not self._fs.exists(self._path):
+                replace_file(self._fs, self._path, encode(HardState()))
+            self._must_exist = True
+
+    def load(self) -> HardState:
+        """The last saved state, ``HardState()`` if there was none; CorruptionError if the record is damaged or lost."""
+        with self._fuse.guard(f"reading {self._path}"):
+            if not self._fs.exists(self._path):
+                if self._must_exist:
+                    raise CorruptionError(f"{self._path}: the record of term and vote is gone; {_GONE}")
+                return HardState()
+            return self._decode(read_file(self._fs, self._path, _LONGEST + 1))
+
+    def save(self, state: HardState) -> None:
+        """Replace the record: durable on return, all or nothing."""
+        with self._fuse.guard(f"writing {self._path}"):
+            replace_file(self._fs, self._path, encode(state))
+
+    def _decode(self, data: bytes) -> HardState:
+        checked, checksum = data[: -_CHECKSUM.size], data[-_CHECKSUM.size :]
+        if len(checked) < _RECORD.size or checksum != _CHECKSUM.pack(extend(0, checked)):
+            raise CorruptionError(f"{self._path}, offset 0: the record of term and vote is damaged; {_REMEDY}")
+        magic, version, term, vote_bytes = _RECORD.unpack_from(checked)
+        vote = checked[_RECORD.size :]
+        if magic != _MAGIC or len(vote) != vote_bytes:
+            raise CorruptionError(f"{self._path}, offset 0: not a record of term and vote; {_REMEDY}")
+        if version != FORMAT_VERSION:
+            raise CorruptionError(
+                f"{self._path}, offset 0: the record has format version {version}, "
+                f"this program reads {FORMAT_VERSION}; {_REMEDY}"
+            )
+        return HardState(term, vote.decode("utf-8", "surrogateescape"))
+
+
+def encode(state: HardState) -> bytes:
+    """The content of the file."""
+    vote = state.voted_for.encode("utf-8", "surrogateescape")
+    checked = _RECORD.pack(_MAGIC, FORMAT_VERSION, state.term, len(vote)) + vote
+    return checked + _CHECKSUM.pack(extend(0, checked))

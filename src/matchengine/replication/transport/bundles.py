@@ -1,0 +1,160 @@
+"""Large messages of a command stream travel in bundles: compressed, and several in one message of gRPC.
+
+A message costs both ends about as much as the matching of a thousand orders.  Requests that arrive together also share
+their appends and syncs.  ``proto/matchengine/v1/machine.proto`` describes the fields.
+
+Rules of this file.  Messages keep their order.  None waits for others to come: a bundle has those that were written in
+the same turn of the loop, or while the bundle before was sent.  Only an end that has said so gets bundles.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine
+from typing import Any, Final, Protocol, TypeAlias
+
+import grpc
+from google.protobuf.message import DecodeError
+
+from matchengine.replication.admission.request_memory import RequestMemory
+from matchengine.util.compression import compress, decompress
+
+#: Smaller messages go by themselves and at once.
+LARGE_BYTES: Final = 4 * 1024
+#: The largest request and the largest response in a bundle: a full batch, and a slice of an answer.
+MAX_REQUEST_BYTES: Final = 64 * 1024
+MAX_RESPONSE_BYTES: Final = 512 * 1024
+#: The most messages in a bundle.
+MAX_MESSAGES: Final = 16
+#: A bundle is full with so many compressed bytes.
+_FULL_BYTES: Final = 256 * 1024
+#: The messages of one bundle keep the loop for so long at most, in seconds.
+_TURN_S: Final = 0.002
+
+Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]
+
+
+class BundleError(ValueError):
+    """The other end has sent a malformed bundle; the text has the reason."""
+
+
+class MessageStream(Protocol):
+    """One end of a bidirectional stream of gRPC."""
+
+    async def read(self) -> Any:
+        """The next message, or ``grpc.aio.EOF``."""
+        ...
+
+    async def write(self, message: Any, /) -> None:
+        """Send a message."""
+        ...
+
+
+class BundledStream:
+    """A :class:`MessageStream` on ``stream``, for one reader and one writer; ``is_client`` tells which end it is.
+
+    ``spawn`` starts the task that sends bundles.  What was received and is not read yet counts in ``memory``.
+    """
+
+    def __init__(
+        self, stream: MessageStream, spawn: Spawn, *, is_client: bool, memory: RequestMemory | None = None
+    ) -> None:
+        self._stream = stream
+        self._spawn = spawn
+        self._memory = memory or RequestMemory()
+        self._most_read = MAX_RESPONSE_BYTES if is_client else MAX_REQUEST_BYTES
+        self._most_written = MAX_REQUEST_BYTES if is_client else MAX_RESPONSE_BYTES
+        #: Whether the next message has to say that this end takes bundles.  A node says it only as an answer.
+        self._must_offer = is_client
+        self._is_client = is_client
+        self._other_takes_bundles = False
+        self._unread: deque[bytes] = deque()
+        self._unread_type: Any = None
+        self._turn_ends = 0.0
+        self._unsent: list[bytes] = []
+        self._sending: asyncio.Task[None] | None = None
+
+    async def read(self) -> Any:
+        """The next message, or ``grpc.aio.EOF``; raises BundleError, and BusyError if the memory has no room."""
+        if not self._unread:
+            message = await self._stream.read()
+            if message is grpc.aio.EOF:
+                return message
+            if message.takes_bundles:
+                self._accept_offer(message)
+            if not message.bundle:
+                return message
+            self._keep(message)
+        elif time.monotonic() > self._turn_ends:
+            await asyncio.sleep(0)
+            self._turn_ends = time.monotonic() + _TURN_S
+        return self._take()
+
+    def _accept_offer(self, message: Any) -> None:
+        message.takes_bundles = False  # the reader gets the request or the answer alone
+        if not self._other_takes_bundles:
+            self._other_takes_bundles = True
+            self._must_offer |= not self._is_client
+
+    def _keep(self, message: Any) -> None:
+        if len(message.bundle) > MAX_MESSAGES:
+            raise BundleError(f"bundle: {len(message.bundle)} messages are more than {MAX_MESSAGES}")
+        blocks = list(message.bundle)
+        self._memory.hold(sum(map(len, blocks)))
+        self._unread += blocks
+        self._unread_type = type(message)
+        self._turn_ends = time.monotonic() + _TURN_S
+
+    def _take(self) -> Any:
+        block = self._unread.popleft()
+        self._memory.release(len(block))
+        try:
+            return self._unread_type.FromString(decompress(block, self._most_read))
+        except (ValueError, DecodeError) as error:
+            raise BundleError(f"bundle: {error}") from None
+
+    async def write(self, message: Any) -> None:
+        """Send a message; a large one may still wait afterwards, see :meth:`flush`.
+
+        Raises the errors of the stream, also those of earlier messages.
+        """
+        if self._must_offer:
+            self._must_offer = False
+            message.takes_bundles = True
+        elif self._other_takes_bundles and self._add(message):
+            if len(self._unsent) == MAX_MESSAGES or sum(map(len, self._unsent)) >= _FULL_BYTES:
+                await self.flush()
+            return
+        if self._sending is not None:
+            await self._sending
+        await self._stream.write(message)
+
+    def _add(self, message: Any) -> bool:
+        """Put a message into the next bundle, if it belongs there.  A small one does while others wait."""
+        data = message.SerializeToString()
+        if len(data) > self._most_written or (len(data) < LARGE_BYTES and self._sending is None):
+            return False
+        self._unsent.append(compress(data))
+        if self._sending is None:
+            self._sending = self._spawn(self._send(type(message)))
+        return True
+
+    async def _send(self, message_type: Any) -> None:
+        while self._unsent:
+            blocks, self._unsent = self._unsent, []
+            await self._stream.write(message_type(bundle=blocks))
+        self._sending = None  # after an error it stays, and raises that again for the writer
+
+    async def flush(self) -> None:
+        """Wait until all messages are sent."""
+        if self._sending is not None:
+            await self._sending
+
+    def close(self) -> None:
+        """Give up what is neither read nor sent.  The stream itself is its owner's to end."""
+        self._memory.release(sum(map(len, self._unread)))
+        self._unread.clear()
+        if self._sending is not None and not self._sending.cancel() and not self._sending.cancelled():
+            self._sending.exception()  # the reader has got the same error, so asyncio need not log it

@@ -1,0 +1,68 @@
+"""A call names the cluster for which it is meant, and nodes of other clusters refuse it.
+
+The name is in the metadata of gRPC, which HashiCorp's nodes and older programs ignore.  Calls without it are served.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final, cast
+
+import grpc
+
+from matchengine.replication.contracts.failures import CLUSTER_KEY, FailureReason, failure_metadata, read_cluster
+
+#: With it a caller finds out to which cluster a node belongs.
+_STATUS: Final = "/matchengine.v1.Cluster/Status"
+#: The services by which a new node becomes a member, and so learns the identity.
+_JOINING: Final = ("/RaftTransport/", "/RaftAdmin/")
+
+
+def for_cluster(channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> grpc.aio.Channel:
+    """``channel``, whose calls name the cluster that ``cluster_id`` returns at their start, if any."""
+    return cast("grpc.aio.Channel", _NamingChannel(channel, cluster_id))
+
+
+class _NamingChannel:
+    """Not an interceptor, for which gRPC would pass every call and every message through a further task."""
+
+    def __init__(self, channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> None:
+        self._channel = channel
+        self._cluster_id = cluster_id
+        for kind in ("unary_unary", "unary_stream", "stream_unary", "stream_stream"):
+            setattr(self, kind, partial(self._method, getattr(channel, kind)))
+
+    def _method(self, make: Callable[..., Any], *arguments: Any, **options: Any) -> Callable[..., Any]:
+        return partial(self._call, make(*arguments, **options))
+
+    def _call(self, method: Callable[..., Any], *arguments: Any, metadata: Any = None, **options: Any) -> Any:
+        if cluster_id := self._cluster_id():
+            metadata = (*(metadata or ()), (CLUSTER_KEY, cluster_id))
+        return method(*arguments, metadata=metadata, **options)
+
+    def __getattr__(self, name: str) -> Any:
+        """Everything else is the channel's own."""
+        return getattr(self._channel, name)
+
+
+class OtherClusters(grpc.GenericRpcHandler):
+    """Takes the calls that are not for the cluster that ``cluster_id`` returns; to be added before all services."""
+
+    def __init__(self, node_id: str, cluster_id: Callable[[], str]) -> None:
+        self._node_id = node_id
+        self._cluster_id = cluster_id
+
+    def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
+        """What refuses the call; None leaves it to the services."""
+        method, own = handler_call_details.method, self._cluster_id()
+        meant = read_cluster(handler_call_details.invocation_metadata)
+        if meant in ("", own) or method == _STATUS or (not own and method.startswith(_JOINING)):
+            return None
+        standing = f"belongs to cluster {own}, not to" if own else "has not joined cluster"
+        return grpc.stream_stream_rpc_method_handler(partial(_refuse, f"node {self._node_id} {standing} {meant[:16]}"))
+
+
+async def _refuse(text: str, _requests: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:
+    # UNAVAILABLE makes every caller try another node, as if this one were down.
+    await context.abort(grpc.StatusCode.UNAVAILABLE, text, failure_metadata(FailureReason.WRONG_CLUSTER))

@@ -1,0 +1,193 @@
+"""Both ends of every gRPC connection: all channels and the port of a node are made here, with their options.
+
+With a :class:`~auth.folder.TlsFolder`, both ends show their certificates and verify each other's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, TypeAlias, cast
+
+import grpc
+
+from matchengine.replication.admission.background_calls import InBackground
+from matchengine.replication.admission.guard import Guard
+from matchengine.replication.auth.folder import Credentials, TlsFolder
+from matchengine.replication.auth.handshakes import HANDSHAKE_S
+from matchengine.replication.auth.identity import ANY_NODE, host_of
+from matchengine.util.answers import MAX_MESSAGE_BYTES
+
+#: What a stock gRPC server accepts, and so do those of nodes.  Commands, and what the core sends, are far smaller.  A
+#: few clients with larger ones could fill a node's memory, and it would stand still while it reads them.
+_MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
+#: Answers of peers.
+_MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
+#: Calls of one connection beyond its limit that gRPC hands to the node.
+_REFUSED_CALLS: Final = 128
+#: gRPC's name for the time that one attempt to connect may take: a busy or distant node needs more than a pause.
+_CONNECT_MS: Final = "grpc.min_reconnect_backoff_ms"
+_MIN_PEER_CONNECT_S: Final = 0.5
+
+#: By itself gRPC rests up to two minutes between attempts to connect, and half a minute between look-ups of a name:
+#: a node that was gone, or has moved, would be away for as long.
+_RECONNECT: Final = (
+    ("grpc.initial_reconnect_backoff_ms", 50),
+    ("grpc.dns_min_time_between_resolutions_ms", 1000),
+    # Channels to one address otherwise share one connection, and with it one back-off.
+    ("grpc.use_local_subchannel_pool", 1),
+)
+#: A connection ends when the other machine has confirmed nothing for 5 s.  After an outage of minutes, the system would
+#: otherwise wait up to two more before it sends again.  gRPC sets this limit only with pings, and servers hang up on
+#: clients that ping more often than every five minutes.
+_KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
+#: An answer, or a window of large batches, must fit into the flow control of a connection that has just been made.
+_LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024)
+#: A thousand orders in one frame instead of three, and their answer in one instead of seven: with TLS that saves 2 to
+#: 9 % of the processor time of nodes and clients.
+_LARGE_FRAMES: Final = ("grpc.http2.max_frame_size", 1024 * 1024)
+
+_Options: TypeAlias = tuple[tuple[str, int | str], ...]
+
+_SERVICE_OPTIONS: Final = (
+    *_RECONNECT,
+    *_KEEPALIVE,
+    _LARGE_FRAMES,
+    _LOOKAHEAD,
+    ("grpc.max_reconnect_backoff_ms", 200),
+    (_CONNECT_MS, 1000),
+    # Nodes from before slices send the answer to a sweep through a large book in one message.
+    ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
+    ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
+)
+_PEER_OPTIONS: Final = (
+    *_RECONNECT,
+    *_KEEPALIVE,
+    _LARGE_FRAMES,
+    ("grpc.max_reconnect_backoff_ms", 500),
+    ("grpc.max_receive_message_length", _MAX_PEER_RESPONSE_BYTES),
+    ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
+    ("grpc.enable_retries", 0),
+    # Peers answer in a few bytes, so their answers need no wider window.  The pings that measure a connection for that
+    # wake the threads of an idle leader more often than its heartbeats do.
+    ("grpc.http2.bdp_probe", 0),
+)
+_SERVER_OPTIONS: Final = (
+    _LOOKAHEAD,
+    _LARGE_FRAMES,
+    ("grpc.max_receive_message_length", _MAX_REQUEST_BYTES),
+    ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
+    # No compression.  A few KiB can expand to a whole message, and gRPC reads no connection during these milliseconds.
+    ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
+    # By itself gRPC keeps a connection that sends nothing for two minutes.
+    ("grpc.server_handshake_timeout_ms", int(1000 * HANDSHAKE_S)),
+    # A second process must not get a part of the connections.
+    ("grpc.so_reuseport", 0),
+)
+#: A client with a renewed certificate shows it only on a new connection.  Calls under way go on where they are.
+_TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
+
+
+def service_channel(
+    address: str, tls: TlsFolder | None = None, max_unread_bytes: int | None = None, *, background: bool = False
+) -> grpc.aio.Channel:
+    """A channel to the services of the node at ``address``, for clients and for other nodes.
+
+    ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
+    With ``background``, its calls are marked as in :mod:`matchengine.replication.admission.background_calls`.
+    """
+    options = dict(_SERVICE_OPTIONS)
+    if max_unread_bytes is not None:
+        options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
+    return _channel(address, tuple(options.items()), tls, ANY_NODE, [InBackground()] if background else None)
+
+
+def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, server_id: str = "") -> grpc.aio.Channel:
+    """A channel to the Raft transport of the peer at ``address``.
+
+    One attempt to connect may take ``connect_s``, and half a second at the least.  With ``tls``, only the node
+    ``server_id`` is accepted there.
+    """
+    connect_ms = int(1000 * max(_MIN_PEER_CONNECT_S, connect_s))
+    return _channel(address, (*_PEER_OPTIONS, (_CONNECT_MS, connect_ms)), tls, host_of(server_id))
+
+
+def _channel(
+    address: str, options: _Options, tls: TlsFolder | None, host: str, interceptors: list[InBackground] | None = None
+) -> grpc.aio.Channel:
+    """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
+    # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
+    options = (*options, ("grpc.enable_http_proxy", 0))
+    if tls is None:
+        return grpc.aio.insecure_channel(address, options=options, interceptors=interceptors)
+    own = tls.current
+    credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
+    options = (*options, ("grpc.ssl_target_name_override", host))
+    return grpc.aio.secure_channel(address, credentials, options, interceptors=interceptors)
+
+
+def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Server:
+    """The server of a node, still without a port; for ``open_calls`` on each connection, 0: any number.
+
+    gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
+    """
+    streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
+    return grpc.aio.server(options=(*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ())))
+
+
+def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:
+    """``server``, for adding services to it, each of them behind ``guard`` if there is one.
+
+    Generated code adds every service twice, as a whole and by its methods.  With the latter, gRPC waits for one future
+    per method at every call, which takes a tenth of the time of a small call.  So only the former counts here.
+    """
+    return cast("grpc.aio.Server", _Services(server, guard))
+
+
+class _Services:
+    """A server that adds services only as a whole."""
+
+    def __init__(self, server: grpc.aio.Server, guard: Guard | None) -> None:
+        self._server = server
+        self._guard = guard
+
+    def add_generic_rpc_handlers(self, handlers: Any) -> None:
+        """Add services."""
+        guard = self._guard
+        self._server.add_generic_rpc_handlers(handlers if guard is None else tuple(map(guard.watch, handlers)))
+
+    def add_registered_method_handlers(self, service: str, handlers: Any) -> None:
+        """Do nothing; see :func:`services_of`."""
+
+    def __getattr__(self, name: str) -> Any:
+        """Everything else is the server's own."""
+        return getattr(self._server, name)
+
+
+def add_port(server: grpc.aio.Server, address: str, tls: TlsFolder | None = None) -> None:
+    """Have ``server`` listen at ``address``; raises RuntimeError when that cannot be bound."""
+    if tls is None:
+        server.add_insecure_port(address)
+    else:
+        server.add_secure_port(address, _server_credentials(tls))
+
+
+def _server_credentials(tls: TlsFolder) -> grpc.ServerCredentials:
+    """Credentials that are those of the folder at every new connection, which needs a client's certificate."""
+    served = tls.current
+
+    def newer() -> grpc.ServerCertificateConfiguration | None:
+        """Called on a thread of gRPC; None goes on with the same files."""
+        nonlocal served
+        found = tls.current
+        if found is served:
+            return None
+        served = found
+        return _configuration(found)
+
+    fetch = cast("Callable[[], grpc.ServerCertificateConfiguration]", newer)  # the stubs do not know None
+    return grpc.dynamic_ssl_server_credentials(_configuration(served), fetch, require_client_authentication=True)
+
+
+def _configuration(credentials: Credentials) -> grpc.ServerCertificateConfiguration:
+    pairs = [(credentials.key, credentials.certificate)]
+    return grpc.ssl_server_certificate_configuration(pairs, credentials.authorities)

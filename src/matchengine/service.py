@@ -1,0 +1,23 @@
+"""For gRPC services of your own.
+
+:func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  The groups of every node (peers,
+status, administration, health, reflection) always come with it.
+"""
+
+from matchengine import compat
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.server import core_services, machine_services, serve
+from matchengine.replication.server.level_checks import require_level
+from matchengine.replication.server.retriable import retriable
+from matchengine.venue.server import exchange_services
+
+__all__ = [
+    "InvalidArgumentError",
+    "core_services",
+    "exchange_services",
+    "machine_services",
+    "require_level",
+    "retriable",
+    "serve",
+]
+compat.keep_moved(__name__)

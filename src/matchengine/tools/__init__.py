@@ -1,0 +1,1 @@
+"""Commands that put a cluster to the test: the demonstration, replays and chaos."""

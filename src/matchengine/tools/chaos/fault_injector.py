@@ -1,0 +1,343 @@
+"""Injects the scheduled faults into nodes, network and clients."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from itertools import permutations, product
+from typing import Final, TypeVar
+
+import msgspec
+
+from matchengine.errors import MatchEngineError
+from matchengine.tools.chaos.network import HostNetwork, NetworkHost, Shape
+from matchengine.tools.chaos.nodes import ChaosCluster, Place, occupied
+from matchengine.tools.chaos.schedule import FaultKind, Lane, ScheduledFault
+from matchengine.tools.chaos.traders import Trader, TradingProgress
+
+T = TypeVar("T")
+
+_LEAST_VOTERS: Final = 3
+#: In this time a reachable node receives enough commands to notice a full disk.
+_FULL_S: Final = 15.0
+_POLL_S: Final = 0.1
+#: If nothing is acknowledged for so long, the next fault comes all the same.
+_RECOVERY_POLLS: Final = 100
+_FULL_WORDS: Final = ("no space left", "enospc", "errno 28", "disk is full")
+
+
+class FaultInjector:
+    """``done`` counts the injected faults; ``problems`` lists failures that no fault explains."""
+
+    def __init__(
+        self,
+        cluster: ChaosCluster,
+        network: HostNetwork,
+        traders: Sequence[Trader],
+        progress: TradingProgress,
+        tell: Callable[[str], None],
+    ) -> None:
+        self.done = Counter[FaultKind]()
+        self.full_disk_stops = 0
+        self.problems: list[str] = []
+        self._cluster = cluster
+        self._network = network
+        self._traders = traders
+        self._progress = progress
+        self._tell = tell
+
+    async def run(self, lane: Lane, seed: int, stop: asyncio.Event) -> None:
+        """Inject the faults of one lane until ``stop``.  Every fault is reverted, including the last."""
+        for fault in lane.faults(seed):
+            if await _stopped(stop, fault.pause_s):
+                return
+            await self._until_trading(stop)
+            if stop.is_set():
+                return
+            await self._commit(fault)
+
+    async def _until_trading(self, stop: asyncio.Event) -> None:
+        """Wait for an acknowledged batch: on a slow machine, the cluster would otherwise only recover from faults."""
+        acknowledged = self._progress.acknowledged
+        for _ in range(_RECOVERY_POLLS):
+            if self._progress.acknowledged > acknowledged or await _stopped(stop, _POLL_S):
+                return
+
+    async def watch(self, stop: asyncio.Event) -> None:
+        """Report and restart nodes that ended by themselves."""
+        while not await _stopped(stop, _POLL_S):
+            for place in self._cluster.inhabited:
+                self._check_alive(place)
+
+    def _check_alive(self, place: Place) -> None:
+        process = place.process
+        if process is None or not place.is_expected_up or process.running:
+            return
+        self.problems.append(f"{process.id} ended by itself with code {process.exit_code}: {process.last_words()}")
+        self._tell(f"{process.id} ended by itself with code {process.exit_code}")
+        place.start()
+
+    # --- one fault -------------------------------------------------------------------------
+
+    async def _commit(self, fault: ScheduledFault) -> None:
+        acts = {
+            FaultKind.KILL: self._kill,
+            FaultKind.KILL_ALL: self._kill_all,
+            FaultKind.PAUSE: self._pause,
+            FaultKind.FULL_DISK: self._fill_disk,
+            FaultKind.ISOLATE: self._cut,
+            FaultKind.ISOLATE_FROM_NODES: self._cut,
+            FaultKind.SPLIT: self._cut,
+            FaultKind.ONE_WAY: self._cut,
+            FaultKind.SLOW: self._shape,
+            FaultKind.LOSSY: self._shape,
+            FaultKind.TRANSFER: self._transfer,
+            FaultKind.SNAPSHOT: self._snapshot,
+            FaultKind.ADD: self._add,
+            FaultKind.REMOVE: self._remove,
+            FaultKind.DEMOTE: self._demote,
+            FaultKind.READD: self._readd,
+            FaultKind.CLIENT: self._restart_client,
+        }
+        story = await acts[fault.kind](fault)
+        if story:
+            self.done[fault.kind] += 1
+            self._tell(f"{fault.kind}: {story}")
+
+    async def _choose(self, fault: ScheduledFault, *, of: Iterable[Place] | None = None) -> Place | None:
+        """A node without another fault, in half of the cases the leader; None if there is none."""
+        places = self._cluster.inhabited if of is None else of
+        free = [place for place in places if place.process is not None and not place.is_busy]
+        if free and fault.dice[0] < 0.5:
+            try:
+                leader = await self._cluster.leader(0.5)
+            except MatchEngineError:
+                leader = ""
+            for place in free:
+                if place.address == leader and not place.is_busy:
+                    return place
+        free = [place for place in free if not place.is_busy]
+        return _pick(free, fault.dice[1]) if free else None
+
+    # --- processes -------------------------------------------------------------------------
+
+    async def _kill(self, fault: ScheduledFault) -> str:
+        place = await self._choose(fault)
+        if place is None:
+            return ""
+        async with occupied(place):
+            place.kill()
+            await asyncio.sleep(fault.hold_s)
+            place.start()
+        return place.node_id
+
+    async def _kill_all(self, fault: ScheduledFault) -> str:
+        victims = [place for place in self._cluster.inhabited if not place.is_busy]
+        for place in victims:
+            place.is_busy = True
+            place.kill()
+        try:
+            await asyncio.sleep(fault.hold_s / 4)
+        finally:
+            for place in victims:
+                place.start()
+                place.is_busy = False
+        return " ".join(place.node_id for place in victims)
+
+    async def _pause(self, fault: ScheduledFault) -> str:
+        place = await self._choose(fault)
+        if place is None or place.process is None:
+            return ""
+        async with occupied(place):
+            place.process.freeze()
+            try:
+                await asyncio.sleep(fault.hold_s)
+            finally:
+                place.process.thaw()
+        return f"{place.node_id} for {fault.hold_s:.1f} s"
+
+    async def _fill_disk(self, fault: ScheduledFault) -> str:
+        """Fill the disk.  The node has to stop and give the reason, and to start again when space is free."""
+        place = await self._choose(fault)
+        if place is None or place.process is None:
+            return ""
+        async with occupied(place):
+            place.is_expected_up = False
+            place.disk.fill()
+            try:
+                stopped = await _ended(place, _FULL_S)
+                if stopped:
+                    self._check_full_disk_stop(place)
+                    await asyncio.sleep(fault.hold_s / 4)
+            finally:
+                place.kill()  # it may still notice the full disk
+                place.disk.free()
+                place.start()
+        return f"{place.node_id} {'stopped' if stopped else 'wrote nothing'}"
+
+    def _check_full_disk_stop(self, place: Place) -> None:
+        self.full_disk_stops += 1
+        assert place.process is not None
+        words = place.process.last_words()
+        if place.process.exit_code != 1 or not any(word in words.lower() for word in _FULL_WORDS):
+            code = place.process.exit_code
+            self.problems.append(f"{place.node_id} did not stop clearly at a full disk: code {code}: {words}")
+
+    # --- network ---------------------------------------------------------------------------
+
+    async def _cut(self, fault: ScheduledFault) -> str:
+        place = await self._choose(fault)
+        if place is None:
+            return ""
+        nodes, clients = [each.host for each in self._cluster.places], self._network.clients
+        rest = [host for host in nodes if host is not place.host]
+        directions = set(product([place.host], rest))
+        if fault.kind is FaultKind.SPLIT:
+            with_it = rest[: max(1, int(fault.dice[2] * (len(rest) - 1)))]
+            directions = set(product([place.host, *with_it], [host for host in rest if host not in with_it]))
+        if fault.kind is FaultKind.ONE_WAY:
+            if fault.dice[2] < 0.5:
+                directions = {(b, a) for a, b in directions}
+        else:
+            directions |= {(b, a) for a, b in directions}
+        if fault.kind is FaultKind.ISOLATE:
+            directions |= set(permutations([place.host, clients], 2))
+        await self._while_cut(directions, fault.hold_s)
+        return f"{place.name} for {fault.hold_s:.1f} s"
+
+    async def _while_cut(self, directions: set[tuple[NetworkHost, NetworkHost]], hold_s: float) -> None:
+        await asyncio.to_thread(self._network.cut, directions)
+        try:
+            await asyncio.sleep(hold_s)
+        finally:
+            await asyncio.to_thread(self._network.mend, directions)
+
+    async def _shape(self, fault: ScheduledFault) -> str:
+        """Delay or drop the frames of one node, or of all."""
+        place = await self._choose(fault)
+        if place is None:
+            return ""
+        slow = fault.kind is FaultKind.SLOW
+        delay = 5 + fault.dice[2] * 60
+        shape = Shape(delay, delay / 2, 0.0) if slow else Shape(0.5, 0.0, 0.01 + fault.dice[2] * 0.14)
+        hosts = [place.host] if fault.dice[3] < 0.6 else [each.host for each in self._cluster.places]
+        for host in hosts:
+            self._network.shape(host, shape)
+        try:
+            await asyncio.sleep(fault.hold_s)
+        finally:
+            for host in hosts:
+                self._network.shape(host, None)
+        how = f"{shape.delay_ms:.0f} +- {shape.jitter_ms:.0f} ms" if slow else f"{shape.loss:.0%}"
+        return f"{place.name if len(hosts) == 1 else 'all nodes'}, {how}, for {fault.hold_s:.1f} s"
+
+    # --- the operator ----------------------------------------------------------------------
+
+    async def _transfer(self, _fault: ScheduledFault) -> str:
+        done = await self._cluster.change(self._cluster.admin.transfer_leadership)
+        return "done" if done else ""
+
+    async def _snapshot(self, fault: ScheduledFault) -> str:
+        place = await self._choose(fault)
+        if place is None:
+            return ""
+        async with occupied(place):
+            done = await self._cluster.change(lambda _: self._cluster.admin.snapshot(place.address))
+        return place.node_id if done else ""
+
+    async def _add(self, _fault: ScheduledFault) -> str:
+        """Add a new node in an empty place."""
+        empty = [place for place in self._cluster.places if place.process is None]
+        if not empty:
+            return ""
+        place = empty[0]
+        async with occupied(place):
+            place.move_in()
+            done = await self._join(place)
+        return place.node_id if done else ""
+
+    async def _remove(self, fault: ScheduledFault) -> str:
+        """Remove a voter; enough voters remain to tolerate another failure."""
+        place = await self._leaving(fault)
+        if place is None:
+            return ""
+        name = place.node_id
+        async with occupied(place):
+            done = await self._leave(place)
+        return name if done else ""
+
+    async def _demote(self, fault: ScheduledFault) -> str:
+        place = await self._leaving(fault)
+        if place is None:
+            return ""
+        async with occupied(place):
+            done = await self._cluster.change(lambda leader: self._cluster.admin.demote_voter(leader, place.node_id))
+            await asyncio.sleep(fault.hold_s)
+            await self._join(place)
+        return place.node_id if done else ""
+
+    async def _readd(self, fault: ScheduledFault) -> str:
+        """Lose a disk: remove the node, and add it again, empty, under a new id."""
+        place = await self._leaving(fault)
+        if place is None:
+            return ""
+        before = place.node_id
+        async with occupied(place):
+            if not await self._leave(place):
+                return ""
+            place.move_in()
+            done = await self._join(place)
+        return f"{before}, as {place.node_id}" if done else ""
+
+    async def _leaving(self, fault: ScheduledFault) -> Place | None:
+        """A voter that may be removed, after adding one if there are too few; None if that is not possible."""
+        try:
+            if len(await self._cluster.voters()) <= _LEAST_VOTERS:
+                await self._commit(msgspec.structs.replace(fault, kind=FaultKind.ADD))
+            voters = await self._cluster.voters()
+        except Exception:  # noqa: BLE001 - without an answer of the leader, no voter may be removed
+            return None
+        return await self._choose(fault, of=voters) if len(voters) > _LEAST_VOTERS else None
+
+    async def _join(self, place: Place) -> bool:
+        admin = self._cluster.admin
+        return await self._cluster.change(lambda leader: admin.add_voter(leader, place.node_id, place.address))
+
+    async def _leave(self, place: Place) -> bool:
+        """Remove the node, and delete its data only when the removal is certain: a voter must not forget its vote."""
+        admin = self._cluster.admin
+        if not await self._cluster.change(lambda leader: admin.remove_server(leader, place.node_id)):
+            return False
+        place.move_out()
+        return True
+
+    # --- clients ---------------------------------------------------------------------------
+
+    async def _restart_client(self, fault: ScheduledFault) -> str:
+        trader = _pick(self._traders, fault.dice[0])
+        trader.restart()
+        return f"trader {trader.number}"
+
+
+def _pick(choices: Sequence[T], dice: float) -> T:
+    return choices[int(dice * len(choices))]
+
+
+async def _stopped(stop: asyncio.Event, after_s: float) -> bool:
+    """Whether ``stop`` is set within ``after_s``."""
+    try:
+        async with asyncio.timeout(after_s):
+            return await stop.wait()
+    except TimeoutError:
+        return False
+
+
+async def _ended(place: Place, patience_s: float) -> bool:
+    try:
+        async with asyncio.timeout(patience_s):
+            while place.process is not None and place.process.running:  # noqa: ASYNC110 - a process sets no event
+                await asyncio.sleep(_POLL_S)
+    except TimeoutError:
+        return False
+    return True

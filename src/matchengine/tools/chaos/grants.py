@@ -1,0 +1,125 @@
+"""Revokes the accounts of traders and grants them again while they trade, and judges what became of their orders."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from random import Random
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.types import Reason
+from matchengine.tools.chaos.call_history import Record, Submit, words
+from matchengine.tools.chaos.certificates import trader_name
+from matchengine.venue.client.exchange import ExchangeClient
+
+_OPEN_S: Final = 5.0
+_GRANTED_S: Final = (0.2, 1.5)
+_REVOKED_S: Final = (0.1, 0.8)
+
+
+class Revocation(msgspec.Struct):
+    """When the account was to be revoked and was, and when it was to be granted again and was, in nanoseconds."""
+
+    account: int
+    asked: float
+    revoked: float = math.inf
+    returns: float = math.inf
+    granted: float = math.inf
+
+
+class GrantChanges:
+    """Grants the accounts, and revokes that of one trader after the other; ``tls`` is the operator's certificate.
+
+    Without certificates, everybody may act for all accounts, and nothing changes.
+    """
+
+    def __init__(self, addresses: Sequence[str], accounts: Sequence[int], chance: Random, tls: str) -> None:
+        self._addresses = addresses
+        self._accounts = accounts
+        self._chance = chance
+        self._tls = tls
+        self._reserved: set[int] = set()
+        self.revocations: list[Revocation] = []
+        #: Calls that were refused as a whole, so that they are not part of the history.
+        self.refused: list[Record] = []
+
+    # --- changing --------------------------------------------------------------------------
+
+    def reserve(self, account: int) -> bool:
+        """Keep the account as it is until :meth:`release`; False if it may be revoked just now."""
+        is_free = account not in self._reserved
+        self._reserved.add(account)
+        return is_free
+
+    def release(self, account: int) -> None:
+        """Let the account be revoked again."""
+        self._reserved.discard(account)
+
+    async def grant_all(self) -> None:
+        """Grant the accounts, before anybody trades; raises NoLeaderError."""
+        if self._tls:
+            async with self._client() as client:
+                # The accounts of the others as well: the sums need both sides of each trade in the answers.
+                for account in self._accounts:
+                    await client.grant(trader_name(account), [(each, each) for each in self._accounts])
+
+    async def run(self) -> None:
+        """Revoke one account after the other, until cancelled."""
+        while self._tls:
+            await asyncio.sleep(self._chance.uniform(*_GRANTED_S))
+            account = self._chance.choice(self._accounts)
+            if self.reserve(account):
+                await self._revoke(Revocation(account, time.monotonic_ns()))
+                self.release(account)
+
+    async def _revoke(self, change: Revocation) -> None:
+        self.revocations.append(change)
+        await self._set(change.account, is_grant=False)
+        change.revoked = time.monotonic_ns()
+        await asyncio.sleep(self._chance.uniform(*_REVOKED_S))
+        change.returns = time.monotonic_ns()
+        await self._set(change.account, is_grant=True)
+        change.granted = time.monotonic_ns()
+
+    async def _set(self, account: int, *, is_grant: bool) -> None:
+        """Grant or revoke an account, again and again until that is acknowledged."""
+        while True:
+            with contextlib.suppress(MatchEngineError):
+                async with self._client() as client:
+                    call = client.grant if is_grant else client.revoke
+                    await call(trader_name(account), [(account, account)])
+                    return
+            await asyncio.sleep(0.1)
+
+    def _client(self) -> ExchangeClient:
+        return ExchangeClient(self._addresses, name="grants", timeout_s=_OPEN_S, tls=self._tls)
+
+    # --- judging ---------------------------------------------------------------------------
+
+    def problems(self, records: Iterable[Record]) -> Iterator[str]:
+        """Calls of ``records`` that were executed without a grant, and refused ones that had one."""
+        for record in records:
+            call = record.operation
+            if isinstance(call.call, Submit) and call.end is not None:
+                for change in self._of(call.client):
+                    if change.revoked < call.start and call.end < change.returns:
+                        yield f"executed although account {call.client} was revoked: {words(call.call)}"
+        for record in self.refused:
+            call = record.operation
+            assert call.end is not None
+            if not any(change.asked < call.end and call.start < change.granted for change in self._of(call.client)):
+                yield f"refused although account {call.client} was granted: {words(call.call)}"
+
+    def _of(self, account: int) -> Iterator[Revocation]:
+        return (change for change in self.revocations if change.account == account)
+
+
+def is_refused(reasons: Iterable[str]) -> bool:
+    """Whether a call was refused because its account is not granted."""
+    return Reason.ACCOUNT_NOT_GRANTED.name in reasons

@@ -1,0 +1,59 @@
+"""Judges the history of an instrument, together with what subscribers have seen of it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from matchengine.testing.linearizability import Judgement, Operation, Verdict, check
+from matchengine.tools.chaos.call_history import CallArguments, CallResult, Follow, words
+from matchengine.tools.chaos.model import BookModel
+from matchengine.tools.chaos.views import FeedView, FollowedModel
+
+#: A history that fits needs little more than one step for each call.
+_MOST_STEPS: Final = 100_000
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """The verdict on the calls; ``misfit`` explains it, or else what is wrong in a feed."""
+
+    verdict: Verdict
+    steps: int
+    misfit: str = ""
+
+    @property
+    def has_wrong_feed(self) -> bool:
+        """Whether the calls fit together, but not with the feeds."""
+        return self.verdict is Verdict.LINEARIZABLE and bool(self.misfit)
+
+    @property
+    def is_violation(self) -> bool:
+        """Whether the calls do not fit together, or not with the feeds."""
+        return self.verdict is Verdict.NOT_LINEARIZABLE or self.has_wrong_feed
+
+
+def judge(
+    calls: Sequence[Operation[CallArguments, CallResult]], view: FeedView | None = None, *, max_steps: int = _MOST_STEPS
+) -> Finding:
+    """Check the calls together with the view, and alone if that fails."""
+    followed = None
+    if view is not None:
+        last = max((call.end or call.start for call in calls), default=0) + 1
+        end: Operation[CallArguments, CallResult] = Operation(0, last, Follow(), last, view.queues)
+        followed = check(FollowedModel(view), calls if view.may_go_on else [*calls, end], max_steps=max_steps)
+        if followed.verdict is Verdict.LINEARIZABLE:
+            # The book by order is that of the reference book now.
+            return Finding(followed.verdict, followed.steps, view.misfit_of_levels())
+        if followed.verdict is not Verdict.NOT_LINEARIZABLE:
+            return _finding(followed)
+    alone = _finding(check(BookModel(), calls, max_steps=max_steps))
+    if followed is not None and alone.verdict is Verdict.LINEARIZABLE:
+        return msgspec.structs.replace(alone, misfit=_finding(followed).misfit)
+    return alone
+
+
+def _finding(judgement: Judgement) -> Finding:
+    misfit = "" if judgement.explanation is None else judgement.explanation.text(words)
+    return Finding(judgement.verdict, judgement.steps, misfit)

@@ -1,0 +1,178 @@
+"""Places with a network namespace, a disk and a node process, and the cluster of these nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from pathlib import Path
+from typing import Final
+
+import grpc
+
+from matchengine.cluster.processes import ChildProcess
+from matchengine.errors import ClusterError, MatchEngineError
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.tools.chaos.certificates import Certificates
+from matchengine.tools.chaos.disks import SmallDisk
+from matchengine.tools.chaos.engine_choice import EngineChoice
+from matchengine.tools.chaos.network import NetworkHost, inside
+from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+
+PORT: Final = 50051
+_POLL_S: Final = 0.05
+_CHANGE_S: Final = 20.0
+_VOTER: Final = GetConfigurationResponse.Server.VOTER
+
+
+class Place:
+    """Runs one node at a time.  If ``is_expected_up`` and the process has ended, the node ended by itself."""
+
+    def __init__(
+        self, number: int, host: NetworkHost, engine: EngineChoice, folder: Path, certificates: Certificates
+    ) -> None:
+        self.name = f"n{number}"
+        self.host = host
+        self.address = f"{host.ip}:{PORT}"
+        self.is_expected_up = False
+        self.is_busy = False
+        self.process: ChildProcess | None = None
+        self.disk = SmallDisk(folder, self.name)
+        self._engine = engine
+        self._folder = folder
+        self._certificates = certificates
+        self._lives = 0
+
+    @property
+    def node_id(self) -> str:
+        """The id of the current node, or ``""``."""
+        return self.process.id if self.process is not None else ""
+
+    def move_in(self, *, bootstrap: bool = False) -> None:
+        """Start a new node with a new id and an empty data directory."""
+        self._lives += 1
+        node_id = f"{self.name}-{self._lives}"
+        tls = self._certificates.node(node_id)
+        command = self._engine.command(node_id, self.address, self.disk.place / node_id, bootstrap=bootstrap, tls=tls)
+        self.process = ChildProcess(node_id, inside(self.host, command), self._folder / f"{node_id}.log")
+        self.start()
+
+    def move_out(self) -> None:
+        """Kill the node and wipe its disk."""
+        if self.process is not None:
+            self.kill()
+            shutil.rmtree(self.disk.place / self.process.id, ignore_errors=True)
+            self.process = None
+
+    def start(self) -> None:
+        """Start the process again."""
+        assert self.process is not None
+        self.process.start()
+        self.is_expected_up = True
+
+    def kill(self) -> None:
+        """SIGKILL."""
+        self.is_expected_up = False
+        if self.process is not None:
+            self.process.kill()
+
+
+class ChaosCluster:
+    """All places, and the operations of an operator, whose certificate is in ``tls``."""
+
+    def __init__(self, places: Sequence[Place], tls: str) -> None:
+        self.places = places
+        self.channels = Channels(tls)
+        self.admin = Admin(self.channels)
+        self._finder = LeaderFinder([place.address for place in places], self.channels)
+
+    @property
+    def addresses(self) -> list[str]:
+        """The addresses of all places, with or without a node."""
+        return [place.address for place in self.places]
+
+    @property
+    def inhabited(self) -> list[Place]:
+        """Places with a node, whether it runs or not."""
+        return [place for place in self.places if place.process is not None]
+
+    async def start(self, size: int, patience_s: float) -> None:
+        """Found the cluster with the first node, and make ``size`` nodes voters."""
+        for number, place in enumerate(self.places[:size]):
+            place.move_in(bootstrap=number == 0)
+        await self.until("all nodes are voters", self.settle, patience_s)
+
+    async def stop(self) -> None:
+        """Kill all processes."""
+        for place in self.places:
+            place.kill()
+        await self.channels.close()
+
+    async def leader(self, timeout_s: float = 5.0) -> str:
+        """The leader's address; raises NoLeaderError."""
+        return await self._finder.find(timeout_s)
+
+    async def voters(self) -> list[Place]:
+        """Places of the nodes that the leader counts as voters."""
+        members = await self._members()
+        return [place for place in self.inhabited if members.get(place.node_id) == _VOTER]
+
+    async def settle(self) -> bool:
+        """One step towards a cluster whose voters are exactly the existing nodes; returns True when it is reached."""
+        try:
+            leader = await self.leader()
+            members = await self._members()
+            wanted = {place.node_id: place for place in self.inhabited}
+            for gone in members.keys() - wanted.keys():
+                await self.admin.remove_server(leader, gone)
+                return False
+            for node_id, place in wanted.items():
+                if members.get(node_id) != _VOTER:
+                    await self.admin.add_voter(leader, node_id, place.address)
+                    return False
+        except (grpc.aio.AioRpcError, MatchEngineError):
+            return False
+        return True
+
+    async def change(self, call: Callable[[str], Awaitable[object]]) -> bool:
+        """Call the leader, and retry until it succeeds; returns False after a timeout."""
+        deadline = time.monotonic() + _CHANGE_S
+        while time.monotonic() < deadline:
+            with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
+                await call(await self.leader())
+                return True
+            await asyncio.sleep(_POLL_S)
+        return False
+
+    async def until(self, what: str, check: Callable[[], Awaitable[bool]], patience_s: float) -> None:
+        """Poll ``check``; raises ClusterError with the nodes' last log lines after ``patience_s``."""
+        try:
+            async with asyncio.timeout(patience_s):
+                while not await check():  # noqa: ASYNC110 - other processes set no event
+                    await asyncio.sleep(_POLL_S)
+        except TimeoutError:
+            raise ClusterError(f"timed out after {patience_s:g} s waiting until {what}{self.last_words()}") from None
+
+    def last_words(self) -> str:
+        """The end of every node's log."""
+        processes = (place.process for place in self.inhabited if place.process is not None)
+        return "".join(f"\n--- {process.id} ---\n{process.last_words()}" for process in processes)
+
+    async def _members(self) -> dict[str, int]:
+        """Suffrage by id, according to the leader."""
+        found = await self.admin.configuration(await self.leader())
+        return {server.id: server.suffrage for server in found.servers}
+
+
+@contextlib.asynccontextmanager
+async def occupied(place: Place) -> AsyncIterator[None]:
+    """Reserve the node, so that no other fault affects it."""
+    place.is_busy = True
+    try:
+        yield
+    finally:
+        place.is_busy = False

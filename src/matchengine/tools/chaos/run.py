@@ -1,0 +1,441 @@
+"""One run: set up nodes and network, trade under faults, let the cluster recover, and check the history."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
+from pathlib import Path
+from random import Random
+from typing import Final
+
+import grpc
+import msgspec
+
+from matchengine.cluster.folders import work_folder
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.types import ExecType
+from matchengine.replication.client.member_status import look as look_at
+from matchengine.testing.linearizability import Verdict
+from matchengine.tools.chaos.balance import balance
+from matchengine.tools.chaos.call_history import (
+    LOT_SIZE,
+    TICK_SIZE,
+    CallHistory,
+    Depth,
+    Look,
+    OrderLeft,
+    Record,
+    Setting,
+    Submit,
+    open_order_of,
+)
+from matchengine.tools.chaos.certificates import Certificates
+from matchengine.tools.chaos.early_checks import EarlyChecks
+from matchengine.tools.chaos.engine_choice import EngineChoice
+from matchengine.tools.chaos.fault_injector import FaultInjector
+from matchengine.tools.chaos.gauges import Gauges
+from matchengine.tools.chaos.grants import GrantChanges
+from matchengine.tools.chaos.judge import Finding, judge
+from matchengine.tools.chaos.network import HostNetwork
+from matchengine.tools.chaos.nodes import ChaosCluster, Place
+from matchengine.tools.chaos.operator import ChaosOperator
+from matchengine.tools.chaos.relay import Relay
+from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts
+from matchengine.tools.chaos.schedule import LANES, Lane
+from matchengine.tools.chaos.subscribers import Subscribers
+from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, look
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+
+_START_S: Final = 120.0
+_SPARE_PLACES: Final = 1
+_INSTRUMENTS_AT_ONCE: Final = 4
+_ROUND_S: Final = 8.0
+_MOST_LOOKS: Final = 5_000
+_READERS: Final = 8
+_TELL_EVERY_S: Final = 10.0
+_PROBE: Final = "PROBE"
+_POLL_S: Final = 0.5
+#: If what a run must contain does not happen, it ends after this time.
+_LONGEST_S: Final = 300.0
+
+
+class _EndState(msgspec.Struct, frozen=True):
+    """The state after the last fault: open orders, the ids of the next order and trade, and whether all nodes agree."""
+
+    recovery_s: float
+    open_orders: tuple[OrderLeft, ...]
+    next_order_id: int
+    next_trade_id: int
+    agree: bool
+
+
+class Least(msgspec.Struct, frozen=True):
+    """What a run must contain: faults, acknowledged batches, and instruments whose books were followed."""
+
+    faults: int = 0
+    answers: int = 0
+    books: int = 0
+
+
+class Options(msgspec.Struct, frozen=True):
+    """Options of a run.
+
+    Faults are injected for ``minutes`` from the moment when every client has an answer, and further until there was
+    the ``least`` that the run must contain.  They end earlier when a check has failed.
+
+    ``rate`` is the maximum number of calls per second of all clients together.  ``engines`` are assigned to the places
+    in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
+    make all nodes voters again, as long to acknowledge an order, as long for each read, and as long until all nodes
+    agree; then the subscribers of feeds have ``catch_up_s``.
+    ``history`` is the file for all calls, if given.
+    """
+
+    minutes: float
+    seed: int
+    nodes: int
+    clients: int
+    rate: float
+    engines: tuple[EngineChoice, ...]
+    work_dir: Path | None = None
+    history: Path | None = None
+    lanes: tuple[Lane, ...] = LANES
+    recovery_s: float = 90.0
+    catch_up_s: float = 15.0
+    least: Least = Least()
+
+
+async def run_chaos(options: Options, tell: Callable[[str], None]) -> ChaosReport:
+    """A complete run inside a sandbox (:mod:`matchengine.tools.chaos.sandbox`); ``tell`` receives progress messages.
+
+    If the cluster does not recover after the last fault, the run has failed, and its history is still checked.  Raises
+    ClusterError if the network or the disks cannot be set up, or if the cluster does not start.
+    """
+    with work_folder(options.work_dir) as folder:
+        async with _environment(options, folder) as (network, cluster, certificates):
+            tell(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
+            await cluster.start(options.nodes, _START_S)
+            return await _Run(options, network, cluster, certificates, tell).run()
+
+
+@contextlib.asynccontextmanager
+async def _environment(options: Options, folder: Path) -> AsyncIterator[tuple[HostNetwork, ChaosCluster, Certificates]]:
+    relay = Relay(Random(f"{options.seed}/relay"))
+    names = [f"n{number}" for number in range(1, options.nodes + _SPARE_PLACES + 1)]
+    network = HostNetwork(names, relay)
+    places: list[Place] = []
+    certificates = Certificates(folder / "certs")
+    cluster: ChaosCluster | None = None
+    try:
+        network.build()
+        for number, host in enumerate(network.hosts, 1):
+            engine = options.engines[(number - 1) % len(options.engines)]
+            places.append(Place(number, host, engine, folder, certificates))
+            places[-1].disk.mount()
+        cluster = ChaosCluster(places, certificates.operator)
+        yield network, cluster, certificates
+    finally:
+        if cluster is not None:
+            await cluster.stop()
+        relay.close()
+        for place in places:
+            place.disk.unmount()
+
+
+class _Run:
+    def __init__(
+        self,
+        options: Options,
+        network: HostNetwork,
+        cluster: ChaosCluster,
+        certificates: Certificates,
+        tell: Callable[[str], None],
+    ) -> None:
+        self._options = options
+        self._network = network
+        self._cluster = cluster
+        self._certificates = certificates
+        self._tell = tell
+        self._started = time.monotonic()
+        self._history = CallHistory()
+        self._progress = TradingProgress()
+        self._market = ChaosMarket(cluster.addresses, _INSTRUMENTS_AT_ONCE, _ROUND_S, certificates.operator)
+        accounts = range(1, options.clients + 1)
+        self._grants = GrantChanges(
+            cluster.addresses, accounts, Random(f"{options.seed}/grants"), certificates.operator
+        )
+        self._traders = [self._trader(number) for number in accounts]
+        self._operator = ChaosOperator(
+            cluster.addresses,
+            accounts,
+            self._market,
+            self._history,
+            Random(f"{options.seed}/operator"),
+            certificates.operator,
+        )
+        self._subscribers = Subscribers(
+            cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.operator
+        )
+        self._faults = FaultInjector(cluster, network, self._traders, self._progress, self._say)
+        self._gauges = Gauges(cluster.places)
+        self._has_failed = False
+        self._early_checks = EarlyChecks(self._history, self._market, self._subscribers, self._faults.problems)
+
+    def _trader(self, number: int) -> Trader:
+        chance = Random(f"{self._options.seed}/trader-{number}")
+        rate = self._options.rate / self._options.clients
+        return Trader(
+            number,
+            self._cluster.addresses,
+            self._market,
+            self._history,
+            self._progress,
+            chance,
+            rate,
+            self._grants,
+            self._certificates.trader(number),
+            self._certificates.operator,
+        )
+
+    async def run(self) -> ChaosReport:
+        end: _EndState | None = None
+        following = asyncio.create_task(self._subscribers.run())
+        try:
+            end = await self._until_the_end()
+        except (MatchEngineError, grpc.aio.AioRpcError) as error:
+            self._faults.problems.append(f"the final state could not be read: {error}")
+        finally:
+            if self._options.history is not None:  # failed runs need the history most
+                self._history.write(self._options.history)
+            if end is None:
+                await _cancel(following)
+        self._say("checking the history")
+        order = await self._judge(None if end is None else following)
+        await _cancel(following)
+        await self._cluster.stop()
+        records = list(self._history.records())
+        sums = balance(records, end.open_orders, end.next_order_id, end.next_trade_id) if end else None
+        options = self._options
+        return ChaosReport(
+            options.seed,
+            options.minutes,
+            options.nodes,
+            options.clients,
+            tuple(engine.name for engine in options.engines),
+            self._network.shaper,
+            self._cluster.places[0].disk.kind,
+            self._operations(records),
+            {kind.value: count for kind, count in sorted(self._faults.done.items())},
+            self._faults.full_disk_stops,
+            sums,
+            order,
+            FeedCounts(*self._subscribers.counts()),
+            GrantCounts(len(self._grants.revocations), len(self._grants.refused)),
+            end is not None and end.agree,
+            self._progress.longest_gap_s,
+            self._progress.longest_gap_at_s,
+            end.recovery_s if end else None,
+            self._gauges.memory(),
+            self._gauges.descriptors(),
+            self._gauges.threads(),
+            self._gauges.disk(),
+            (
+                *self._faults.problems,
+                *self._subscribers.problems(),
+                *self._grants.problems(records),
+                *self._gauges.growth(),
+            ),
+        )
+
+    async def _until_the_end(self) -> _EndState:
+        recovery_s = await self._trade()
+        self._say("reading every book")
+        open_orders = await self._final_reads()
+        next_order_id, next_trade_id = await self._probe()
+        standing = await look_at(self._cluster.admin, self._cluster_addresses(), self._options.recovery_s)
+        agree = standing.is_settled and not standing.differing_index
+        return _EndState(recovery_s, open_orders, next_order_id, next_trade_id, agree)
+
+    # --- trading under faults --------------------------------------------------------------
+
+    async def _trade(self) -> float:
+        """Trade under faults; returns the seconds that the cluster took to recover after the last fault."""
+        await self._grants.grant_all()
+        closing = asyncio.Event()
+        helpers = [
+            asyncio.create_task(self._gauges.run(self._progress.look)),
+            asyncio.create_task(self._market.run()),
+            asyncio.create_task(self._operator.run()),
+            asyncio.create_task(self._grants.run()),
+            asyncio.create_task(self._tell_progress()),
+        ]
+        watching = asyncio.create_task(self._faults.watch(closing))
+        traders = [asyncio.create_task(trader.run(closing)) for trader in self._traders]
+        faults = asyncio.create_task(self._inject_faults())
+        try:
+            await _first_end([*helpers, watching, *traders, faults])
+            self._say("faults have ended")
+            return await self._recover(closing, [watching, *traders])
+        finally:
+            await _cancel(*helpers, watching, *traders, faults)
+
+    async def _inject_faults(self) -> None:
+        """Begin when every client trades: on a busy machine, that takes longer than a short run."""
+        await self._cluster.until("every client has an answer", self._all_have_answers, _START_S)
+        self._say("every client has an answer; faults begin")
+        quiet = asyncio.Event()
+        lanes = [asyncio.create_task(self._faults.run(lane, self._options.seed, quiet)) for lane in self._options.lanes]
+        end = asyncio.create_task(self._until_over())
+        try:
+            await _first_end([end, *lanes])
+            quiet.set()
+            await asyncio.gather(*lanes)
+        finally:
+            await _cancel(end, *lanes)
+
+    async def _all_have_answers(self) -> bool:
+        return len(self._progress.accounts) == len(self._traders)
+
+    async def _until_over(self) -> None:
+        """Return when the run is long enough, or when a check has failed."""
+        begun = time.monotonic()
+        while not self._is_long_enough(time.monotonic() - begun):
+            await asyncio.sleep(_POLL_S)
+            if await self._early_checks.have_failed():
+                self._has_failed = True
+                self._say("a check has failed")
+                return
+
+    def _is_long_enough(self, ran_s: float) -> bool:
+        over_s = ran_s - 60 * self._options.minutes
+        return over_s >= _LONGEST_S or (over_s >= 0 and self._has_least())
+
+    def _has_least(self) -> bool:
+        least = self._options.least
+        return (
+            sum(self._faults.done.values()) >= least.faults
+            and self._progress.acknowledged >= least.answers
+            and self._subscribers.counts()[0] >= least.books
+        )
+
+    async def _recover(self, closing: asyncio.Event, last: Sequence[asyncio.Task[None]]) -> float:
+        """Wait until all nodes are voters and orders are acknowledged again, then stop the traders."""
+        healed = time.monotonic()
+        await self._cluster.until("all nodes are voters again", self._cluster.settle, self._options.recovery_s)
+        acknowledged = self._progress.acknowledged
+
+        async def trades() -> bool:
+            return self._progress.acknowledged > acknowledged
+
+        await self._cluster.until("orders are acknowledged again", trades, self._options.recovery_s)
+        took_s = time.monotonic() - healed
+        closing.set()
+        await asyncio.gather(*last)
+        return took_s
+
+    async def _tell_progress(self) -> None:
+        while True:
+            await asyncio.sleep(_TELL_EVERY_S)
+            faults = sum(self._faults.done.values())
+            self._say(f"{self._progress.acknowledged:,} batches acknowledged, {faults} faults")
+
+    def _say(self, text: str) -> None:
+        self._tell(f"{time.monotonic() - self._started:7.1f} s  {text}")
+
+    def _cluster_addresses(self) -> tuple[str, ...]:
+        return tuple(place.address for place in self._cluster.inhabited)
+
+    # --- the end state ---------------------------------------------------------------------
+
+    async def _final_reads(self) -> tuple[OrderLeft, ...]:
+        """Read every book and many of the known orders, which become part of the history, and all open orders."""
+        symbols = list(self._history.by_symbol)
+        looks = [(trader.number, symbol, each) for trader in self._traders for symbol, each in trader.remembered()]
+        if self._has_failed:
+            looks.clear()  # nodes that disagree may answer each only after a timeout
+        Random(f"{self._options.seed}/looks").shuffle(looks)
+
+        async def read(reader: ExchangeReader) -> None:
+            while symbols:
+                await depth(self._history, reader, symbols.pop())
+
+        async def read_orders(reader: ExchangeReader, number: int) -> None:
+            for account, symbol, cl_ord_id in looks[:_MOST_LOOKS]:
+                if account == number:
+                    await look(self._history, reader, symbol, cl_ord_id)
+
+        async with contextlib.AsyncExitStack() as stack:
+            readers = [
+                await stack.enter_async_context(
+                    ExchangeReader(
+                        self._cluster_addresses(),
+                        account=trader.number,
+                        timeout_s=self._options.recovery_s,
+                        tls=self._certificates.operator,
+                    )
+                )
+                for trader in self._traders
+            ]
+            await asyncio.gather(*(read(reader) for reader in readers))
+            await asyncio.gather(*(read_orders(reader, reader.account) for reader in readers))
+            return tuple([open_order_of(order) for reader in readers for order in await reader.open_orders()])
+
+    async def _probe(self) -> tuple[int, int]:
+        """The ids of the next order and the next trade, found with two orders on a separate instrument."""
+        addresses, tls = self._cluster_addresses(), self._certificates.operator
+        async with ExchangeClient(addresses, name="probe", timeout_s=self._options.recovery_s, tls=tls) as client:
+            await client.add_instrument(_PROBE, TICK_SIZE, LOT_SIZE)
+            reports = await client.new_order(_PROBE, SELL, "1", "1.00", cl_ord_id=2**62)
+            reports += await client.new_order(_PROBE, BUY, "1", "1.00", cl_ord_id=2**62 + 1)
+        orders = [report.order_id for report in reports if report.exec_type == chr(ExecType.NEW)]
+        trades = [report.trade_id for report in reports if report.exec_type == chr(ExecType.TRADE)]
+        return orders[0], trades[0]
+
+    # --- judging ---------------------------------------------------------------------------
+
+    async def _judge(self, following: asyncio.Task[None] | None) -> Linearizability:
+        """Check every history, and wait a while for subscribers that may be late."""
+        findings: dict[str, Finding] = {}
+        wrong = list(self._history.by_symbol)
+        deadline = time.monotonic() + self._options.catch_up_s
+        while wrong:
+            for symbol in wrong:
+                records = self._history.by_symbol[symbol]
+                view = None if following is None else self._subscribers.view(symbol, records)
+                findings[symbol] = await asyncio.to_thread(judge, [record.operation for record in records], view)
+            wrong = [symbol for symbol in wrong if findings[symbol].has_wrong_feed]
+            if following is not None and following.done():
+                following.result()  # the subscribers have failed
+            if time.monotonic() > deadline:
+                break
+            await asyncio.sleep(_POLL_S)
+        self._faults.problems += [f"feeds of {symbol}: {findings[symbol].misfit}" for symbol in wrong]
+        return _linearizability(findings)
+
+    def _operations(self, records: Sequence[Record]) -> OperationCounts:
+        writes = [record for record in records if isinstance(record.operation.call, Submit | Setting)]
+        reads = sum(isinstance(record.operation.call, Depth | Look) for record in records)
+        unknown = sum(record.operation.end is None for record in writes)
+        lost = sum(trader.lost_sessions for trader in self._traders)
+        return OperationCounts(len(writes) + reads, len(writes), reads, unknown, lost)
+
+
+def _linearizability(findings: dict[str, Finding]) -> Linearizability:
+    misfits = {s: each.misfit for s, each in findings.items() if each.verdict is Verdict.NOT_LINEARIZABLE}
+    undecided = tuple(symbol for symbol, each in findings.items() if each.verdict is Verdict.UNKNOWN)
+    worst = Verdict.NOT_LINEARIZABLE if misfits else Verdict.UNKNOWN if undecided else Verdict.LINEARIZABLE
+    return Linearizability(worst, len(findings), sum(each.steps for each in findings.values()), undecided, misfits)
+
+
+async def _cancel(*tasks: asyncio.Task[None]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _first_end(tasks: Sequence[asyncio.Task[None]]) -> None:
+    """Wait until a task ends; raise its error."""
+    done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in done:
+        task.result()

@@ -1,0 +1,144 @@
+"""Lets simulated traders make a market on a running cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import RefusedError, UnknownOutcomeError
+from matchengine.tools.demo.agents import Agents, MarketSettings
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+
+#: With fewer ticks, the makers could not quote at different prices.
+_LEAST_TICKS: Final = 1000
+_MOST_TICKS: Final = 10**12
+
+
+class AgentResult(msgspec.Struct, frozen=True):
+    """What an agent holds at the end, and what it has won or lost if that is sold at the last price."""
+
+    agent: str
+    account: int
+    position: str
+    result: str
+
+
+class MarketResult(msgspec.Struct, frozen=True):
+    """What has happened.  ``rejected`` counts refused orders by the exchange's reason."""
+
+    symbol: str
+    seed: int
+    seconds: float
+    commands: int
+    trades: int
+    volume: str
+    first: str
+    last: str
+    lowest: str
+    highest: str
+    rejected: dict[str, int]
+    agents: list[AgentResult]
+
+
+async def run_market(
+    addresses: str | Sequence[str],
+    symbol: str,
+    price: str,
+    settings: MarketSettings,
+    seconds: float,
+    tell: Callable[[str], None],
+    tls: str = "",
+) -> MarketResult:
+    """Let agents trade for some seconds, in an instrument that is created if it is not there.
+
+    ValueError unless ``price``, where they begin, is possible there.
+    """
+    async with (
+        ExchangeReader(addresses, tls=tls) as reader,
+        ExchangeClient(addresses, name="market", tls=tls) as client,
+    ):
+        instrument = await _find_instrument(reader, client, symbol)
+        agents = Agents(settings, instrument.instrument, _ticks(price, instrument))
+        started = time.monotonic()
+        turns = max(1, round(seconds / settings.turn_s))
+        try:
+            await trade(client, agents, turns, tell)
+        except asyncio.CancelledError:
+            await client.apply(agents.leave())  # they would stay open
+            raise
+        return _result(agents, instrument, turns, time.monotonic() - started)
+
+
+async def trade(client: ExchangeClient, agents: Agents, turns: int, tell: Callable[[str], None]) -> None:
+    """Let the agents trade, also through the death of the leader, and cancel their orders at the end."""
+    await client.apply(agents.leave())  # those of an earlier run that was killed
+    started, has_answer = time.monotonic(), True
+    for turn in range(turns):
+        await asyncio.sleep(started + turn * agents.settings.turn_s - time.monotonic())
+        try:
+            # Behind a lost answer there may be orders that the agents do not know, whose ids they would use again.
+            agents.take((await client.apply(agents.turn() if has_answer else agents.leave())).packed)
+            has_answer = True
+        except UnknownOutcomeError as error:
+            has_answer = False
+            tell(f"the traders wait: {error}")
+    await client.apply(agents.leave())
+
+
+async def _find_instrument(reader: ExchangeReader, client: ExchangeClient, symbol: str) -> pb.Instrument:
+    for instrument in (await reader.instruments()).instruments:
+        if instrument.symbol == symbol and not instrument.delisted:
+            return instrument
+    created = await client.add_instrument(symbol, "0.01", "1")
+    if created.reason:
+        raise RefusedError(f"{symbol} cannot be created: {created.reason}")
+    return pb.Instrument(instrument=created.instrument, symbol=symbol, tick_size="0.01", lot_size="1")
+
+
+def _ticks(price: str, instrument: pb.Instrument) -> int:
+    """A price in ticks, rounded down."""
+    tick = Decimal(instrument.tick_size)
+    if not (price.isascii() and price.replace(".", "", 1).isdigit() and len(price) <= 40):
+        raise ValueError(f"--price {price[:40]!r} is not a decimal number")
+    if not _LEAST_TICKS <= (ticks := int(Decimal(price) / tick)) <= _MOST_TICKS:
+        limits = f"{_text(_LEAST_TICKS * tick)} to {_text(_MOST_TICKS * tick)}"
+        raise ValueError(f"--price {price} is not from {limits} in {instrument.symbol}")
+    return ticks
+
+
+def _result(agents: Agents, instrument: pb.Instrument, turns: int, seconds: float) -> MarketResult:
+    tick, lot = Decimal(instrument.tick_size), Decimal(instrument.lot_size)
+    held = [
+        AgentResult(
+            agent.name,
+            agent.account,
+            _text(agent.position * lot),
+            _text((agent.cash + agent.position * agents.last) * tick * lot),
+        )
+        for agent in agents.all
+    ]
+    return MarketResult(
+        symbol=instrument.symbol,
+        seed=agents.settings.seed,
+        seconds=round(seconds, 1),
+        commands=turns * agents.settings.commands,
+        trades=agents.trades,
+        volume=_text(agents.lots * lot),
+        first=_text(agents.first * tick),
+        last=_text(agents.last * tick),
+        lowest=_text(agents.lowest * tick),
+        highest=_text(agents.highest * tick),
+        rejected=dict(agents.rejected),
+        agents=held,
+    )
+
+
+def _text(number: Decimal) -> str:
+    """Without an exponent, which ``str`` gives to small numbers and to their zero."""
+    return format(number, "f")

@@ -1,0 +1,71 @@
+"""A market to play with: three nodes, simulated traders, and the web gateway with its page."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Final
+
+from matchengine.cluster.folders import work_folder
+from matchengine.cluster.local import LocalCluster
+from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.keys import KeyFile, issue_key
+from matchengine.gateways.web.server import listen, serve
+from matchengine.tools.demo.agents import Agents, MarketSettings
+from matchengine.tools.demo.market import trade
+from matchengine.venue.client.exchange import ExchangeClient
+
+SYMBOL: Final = "DEMO"
+_VISITOR: Final = 1
+_TRADERS: Final = 2
+_VOLATILITY: Final = 0.01
+_RATE: Final = 60
+_PRICE_TICKS: Final = 10_000
+#: More than anybody will wait for.
+_TURNS: Final = 2**31
+#: A node that was killed is started again after about this time.
+_DOWN_S: Final = 5.0
+
+
+async def run_open_market(address: str, seed: int, work_dir: Path | None) -> None:
+    """Trade, and serve the page at ``address``, until SIGTERM or Ctrl-C."""
+    with listen(address) as listening, work_folder(work_dir) as folder:
+        cluster = LocalCluster(3, folder)
+        try:
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses, account=_TRADERS, name="traders") as client:
+                created = await client.add_instrument(SYMBOL, "0.01", "1")
+                await client.set_rules(SYMBOL, positions=True)
+                agents = Agents(MarketSettings(seed, _VOLATILITY, _RATE, _TRADERS), created.instrument, _PRICE_TICKS)
+                jobs = [asyncio.create_task(trade(client, agents, _TURNS, _say)), asyncio.create_task(_revive(cluster))]
+                _welcome(cluster, folder, address)
+                try:
+                    await serve(Settings(cluster.addresses, KeyFile(folder / "keys.json")), listening)
+                finally:
+                    for job in jobs:
+                        job.cancel()
+                    await asyncio.gather(*jobs, return_exceptions=True)
+        finally:
+            await cluster.stop()
+
+
+def _say(text: str) -> None:
+    print(text, flush=True)
+
+
+def _welcome(cluster: LocalCluster, folder: Path, address: str) -> None:
+    key = issue_key(folder / "keys.json", _VISITOR)
+    _say(f"http://{address}/")
+    _say(f"  to trade there: API key {key.key}\n                  secret  {key.secret}")
+    _say("  to see it survive, kill a node; it is started again:")
+    for node in cluster.nodes:
+        _say(f"    kill -9 {node.pid}  # {node.id}")
+
+
+async def _revive(cluster: LocalCluster) -> None:
+    while True:
+        await asyncio.sleep(_DOWN_S)
+        for node in cluster.nodes:
+            if not node.running:
+                node.start()
+                _say(f"{node.id} was killed, and runs again: kill -9 {node.pid}")

@@ -1,0 +1,181 @@
+"""The binary recordings of flash1-dev's matching-engine benchmark: loader, translation, report lines.
+
+A recording is a 16-byte header and 40-byte records.  A modify cancels and re-inserts the order: the order loses its
+place in the queue, and the quantity of the modify is what remains open.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from array import array
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from struct import Struct
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import InputError
+from matchengine.exchange.types import (
+    MAX_INT64,
+    ExecType,
+    Reason,
+    Side,
+)
+from matchengine.tools.replay.packed_commands import MAX_UINT64, cancel, limit_order, reenter
+from matchengine.tools.replay.recorded_answers import RecordedAnswer, reports_of
+from matchengine.tools.replay.reports_file import ReportsFile
+from matchengine.tools.replay.source import read_recording
+from matchengine.tools.replay.workload import ReplayWorkload
+
+MAGIC: Final = 0x4D4542575F303031
+VERSION: Final = 1
+HEADER: Final = Struct("<QII")
+#: type, side, ioc, pad, quantity, seq, order id, price in ticks, reserved
+RECORD: Final = Struct("<BBBBIQQqq")
+
+_NEW, _CANCEL, _MODIFY = 0, 1, 2
+_SIDES: Final = (Side.BUY, Side.SELL)
+_LINES_PER_WRITE: Final = 4096
+
+
+class FlashRecording(msgspec.Struct, frozen=True):
+    """A loaded recording: the workload, and the sequence and type of each message for the report lines."""
+
+    workload: ReplayWorkload
+    sequences: array[int]
+    types: bytes
+
+
+class FlashOutcome(msgspec.Struct, frozen=True):
+    """Number of trades, and the SHA-256 of the report stream."""
+
+    trades: int
+    sha256: str
+
+
+def is_flash(content: bytes) -> bool:
+    """Whether a file begins as a recording of this format."""
+    return int.from_bytes(content[:8], "little") == MAGIC
+
+
+def load_flash(path: Path, content: bytes | None = None) -> FlashRecording:
+    """Read ``path``, unless its ``content`` is given; raises InputError for a malformed file."""
+    content = read_recording(path) if content is None else content
+    _check_header(path, content)
+    sequences, commands = array("Q"), []
+    previous = -1
+    for index, record in enumerate(RECORD.iter_unpack(memoryview(content)[HEADER.size :])):
+        problem = _problem(record, previous)
+        if problem:
+            raise InputError(f"{path}: offset {HEADER.size + index * RECORD.size}: {problem}")
+        previous = record[5]
+        sequences.append(previous)
+        commands.append(_command(record))
+    types = content[HEADER.size :: RECORD.size]
+    return FlashRecording(ReplayWorkload("FLASH", 0, b"".join(commands)), sequences, types)
+
+
+def _check_header(path: Path, content: bytes) -> None:
+    if len(content) < HEADER.size:
+        raise InputError(f"{path}: {len(content)} bytes are too few for the header of {HEADER.size}")
+    magic, version, count = HEADER.unpack_from(content)
+    if magic != MAGIC:
+        raise InputError(f"{path}: offset 0: magic {magic:#018x} is not {MAGIC:#018x}; a table needs --format csv")
+    if version != VERSION:
+        raise InputError(f"{path}: offset 8: version {version} is not {VERSION}")
+    size = HEADER.size + count * RECORD.size
+    if len(content) != size:
+        raise InputError(f"{path}: offset 12: count {count} asks for {size} bytes; the file holds {len(content)}")
+
+
+_Record = tuple[int, ...]
+
+
+def _problem(record: _Record, previous: int) -> str:
+    """The rule that the record breaks, or ``""``."""
+    kind, side, ioc, _, quantity, seq, order_id, price, _ = record
+    if kind > _MODIFY:
+        return f"type {kind} is not one of 0 (new), 1 (cancel), 2 (modify)"
+    if side > 1:
+        return f"side {side} is not 0 (buy) or 1 (sell)"
+    if ioc > 1:
+        return f"ioc {ioc} is not 0 or 1"
+    if seq <= previous:
+        return f"seq {seq} is not above the previous one, {previous}"
+    if kind == _NEW and order_id == MAX_UINT64:
+        return f"order id {order_id} of a new order is not below {MAX_UINT64}"
+    if kind != _CANCEL and quantity == 0:
+        return "qty 0 is not above 0"
+    if kind != _CANCEL and not 0 < price <= MAX_INT64:
+        return f"price {price} is not above 0"
+    return ""
+
+
+def _command(record: _Record) -> bytes:
+    """The packed command."""
+    kind, side, ioc, _, quantity, _, order_id, price, _ = record
+    if kind == _NEW:
+        return limit_order(order_id, _SIDES[side], price, quantity, ioc=bool(ioc))
+    if kind == _CANCEL:
+        return cancel(order_id)
+    return reenter(order_id, price, quantity)
+
+
+def report_lines(recording: FlashRecording, answers: Iterable[RecordedAnswer]) -> Iterator[str]:
+    """The report stream in its canonical order: by seq, then by line type, then in order of execution.
+
+    Reports arrive in this order, except that the line of a modify has to follow its trades.
+    """
+    held: list[str] = []
+    held_command = -1
+    taker = 0
+    sequences, types = recording.sequences, recording.types
+    for command, report in reports_of(answers):
+        if held and command != held_command:
+            yield held.pop()
+        seq, exec_type = sequences[command], report[0]
+        if exec_type == ExecType.TRADE:
+            if taker:
+                yield f"1,{seq},{report[12]},{report[13]},{report[8] - 1},{taker - 1}"
+                taker = 0
+            else:
+                taker = report[8]
+        elif exec_type == ExecType.NEW:
+            yield f"0,{seq},{report[2] - 1},{report[8] - 1},{report[11]},{report[14]}"
+        elif exec_type == ExecType.CANCELED:
+            yield f"2,{seq},{report[2] - 1},{report[8] - 1},{report[11]}"
+        elif exec_type == ExecType.REPLACED:
+            held.append(f"3,{seq},{report[2] - 1},{report[8] - 1},{report[11]},{report[14]}")
+            held_command = command
+        elif exec_type == ExecType.CANCEL_REJECTED:
+            yield f"{4 if types[command] == _CANCEL else 5},{seq},{report[9] - 1 & MAX_UINT64}"
+        else:
+            raise InputError(f"seq {seq}: rejected ({Reason(report[3]).name}); the format has no line for this")
+    yield from held
+
+
+def judge_flash(
+    recording: FlashRecording, answers: Iterable[RecordedAnswer], reports: ReportsFile | None
+) -> FlashOutcome:
+    """Count the trades, hash the report stream, and write it to ``reports`` if given."""
+    digest, trades, first = hashlib.sha256(), 0, True
+    for lines in _chunks(report_lines(recording, answers)):
+        trades += sum(line.startswith("1,") for line in lines)
+        text = ("" if first else "\n") + "\n".join(lines)
+        first = False
+        digest.update(text.encode())
+        if reports is not None:
+            reports.write(text)
+    return FlashOutcome(trades, digest.hexdigest())
+
+
+def _chunks(lines: Iterator[str]) -> Iterator[list[str]]:
+    chunk: list[str] = []
+    for line in lines:
+        chunk.append(line)
+        if len(chunk) == _LINES_PER_WRITE:
+            yield chunk
+            chunk = []
+    if chunk:
+        yield chunk

@@ -1,0 +1,183 @@
+"""Folders with a LOBSTER day: LOBSTER's own files, or the day rearranged as order entry.
+
+A rearranged day has ``commands``, ``trades`` (the real fills) and ``book`` (the real books, with any number of levels).
+Prices are in 1/10000 dollar.
+"""
+
+from __future__ import annotations
+
+import csv
+import math
+import re
+from array import array
+from bisect import bisect_right
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import zip_longest
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import InputError
+from matchengine.exchange.layout import MAX_SYMBOL_BYTES
+from matchengine.exchange.types import MAX_INT64, Side
+from matchengine.tools.replay.lobster_day import translate
+from matchengine.tools.replay.lobster_files import MAX_LEVELS, find_files
+from matchengine.tools.replay.packed_commands import MAX_UINT64, cancel, limit_order, reduce
+from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
+from matchengine.tools.replay.reports_file import ReportsFile
+from matchengine.tools.replay.source import find_file
+from matchengine.tools.replay.table_reader import TableReader, column_key, one_of, optional
+from matchengine.tools.replay.workload import BookRow, ReplayWorkload
+
+PRICE_DECIMALS: Final = 4
+
+_COMMANDS_HEADER: Final = ("seq", "command", "order_id", "side", "price", "qty")
+_TRADES_HEADER: Final = ("seq", "taker_id", "maker_id", "price", "qty")
+_SIDES: Final = {"B": Side.BUY, "S": Side.SELL}
+#: At the beginning of a name, before an underscore.
+_SYMBOL: Final = re.compile(rf"[A-Z0-9.]{{1,{MAX_SYMBOL_BYTES}}}(?=_|$)")
+
+
+class LobsterRecording(msgspec.Struct, frozen=True):
+    """A loaded day; ``trades`` are (seq, taker, maker, price, quantity) in the order in which they happened."""
+
+    workload: ReplayWorkload
+    sequences: array[int]
+    trades: tuple[tuple[int, ...], ...]
+
+
+def load_lobster(folder: Path, ignore: Collection[str] = ()) -> LobsterRecording:
+    """Read ``folder``, without the columns ``ignore`` of its commands; raises InputError for a malformed file."""
+    if not folder.is_dir():
+        raise InputError(f"{folder}: is not a folder, which the lobster format requires; unpack an archive first")
+    if files := find_files(folder):
+        day = translate(files)
+        workload = ReplayWorkload(_symbol(files.messages.stem), PRICE_DECIMALS, day.commands, day.books)
+        return LobsterRecording(workload, day.sequences, day.trades)
+    sequences, commands = _load_commands(_table(folder, "commands", _COMMANDS_HEADER), ignore)
+    books = tuple(_load_books(_table(folder, "book", ("seq",)), sequences))
+    trades = tuple(_load_trades(_table(folder, "trades", _TRADES_HEADER), sequences))
+    return LobsterRecording(ReplayWorkload(_symbol(folder.name), PRICE_DECIMALS, commands, books), sequences, trades)
+
+
+def _symbol(name: str) -> str:
+    found = _SYMBOL.match(name.upper())
+    return found[0] if found else "LOBSTER"
+
+
+def _table(folder: Path, stem: str, required: Sequence[str]) -> TableReader:
+    path = find_file(folder, rf"{stem}\.csv", rf"{stem}\.csv\.xz", rf"(.*[\W_])?{stem}([\W_].*)?")
+    if path is None:
+        raise InputError(
+            f"{folder}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
+            f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day"
+        )
+    return TableReader(path, required)
+
+
+def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[int], bytes]:
+    columns = {
+        "seq": table.integer(0, MAX_UINT64),
+        "command": one_of("NEW", "REDUCE", "CANCEL", "IOC"),
+        "order_id": table.integer(0, MAX_INT64, is_id=True),
+        "side": one_of(*_SIDES),
+        "price": optional(table.integer(0, MAX_INT64)),
+        "qty": optional(table.integer(0, MAX_INT64)),
+    }
+    sequences, commands = array("Q"), []
+    previous = -1
+    for seq, kind, order_id, side, price, quantity in table.rows(columns, ignore):
+        previous = _rising(table, seq, previous)
+        sequences.append(seq)
+        if kind == "CANCEL":
+            commands.append(cancel(order_id))
+        elif not quantity:
+            raise table.error(f"{kind} needs a qty above 0")
+        elif kind == "REDUCE":
+            commands.append(reduce(order_id, quantity))
+        elif not price:
+            raise table.error(f"{kind} needs a price above 0")
+        else:
+            commands.append(limit_order(order_id, _SIDES[side], price, quantity, ioc=kind == "IOC"))
+    return sequences, b"".join(commands)
+
+
+def _load_trades(table: TableReader, sequences: array[int]) -> Iterator[tuple[int, ...]]:
+    columns = {name: table.integer(0, MAX_UINT64, is_id=name.endswith("_id")) for name in _TRADES_HEADER}
+    for trade in table.rows(columns, ignore=table.first):
+        _check_reached(table, trade[0], sequences)
+        yield trade
+
+
+def _load_books(table: TableReader, sequences: array[int]) -> Iterator[BookRow]:
+    named = sum(column_key(name).startswith(("ask", "bid")) for name in table.first)
+    levels = max(1, math.ceil(named / 4))
+    if levels > MAX_LEVELS:
+        raise table.error(f"{levels} levels are above the limit of {MAX_LEVELS}")
+    columns = {"seq": table.integer(0, MAX_UINT64)} | {
+        f"{side}_{what}_{level}": optional(table.integer(0, MAX_INT64))
+        for level in range(1, levels + 1)
+        for side in ("ask", "bid")
+        for what in ("price", "qty")
+    }
+    table.require(columns)
+    previous = -1
+    for seq, *values in table.rows(columns, ignore=table.first):
+        previous = _rising(table, seq, previous)
+        _check_reached(table, seq, sequences)
+        yield BookRow(
+            bisect_right(sequences, seq),
+            seq,
+            tuple(zip(values[0::4], values[1::4], strict=True)),
+            tuple(zip(values[2::4], values[3::4], strict=True)),
+        )
+
+
+def _rising(table: TableReader, seq: int, previous: int) -> int:
+    if seq <= previous:
+        raise table.error(f"seq {seq} is not above the previous one, {previous}")
+    return seq
+
+
+def _check_reached(table: TableReader, seq: int, sequences: array[int]) -> None:
+    if not sequences or seq > sequences[-1]:
+        raise table.error(f"seq {seq} comes after the last of the {len(sequences)} commands; their file is truncated")
+
+
+def lobster_trades(recording: LobsterRecording, answers: Iterable[RecordedAnswer]) -> list[tuple[int, ...]]:
+    """The fills in the answers, in the form of :attr:`LobsterRecording.trades`."""
+    sequences = recording.sequences
+    return [
+        (
+            sequences[trade.command],
+            trade.taker - 1,
+            trade.maker - 1,
+            trade.price,
+            trade.quantity,
+        )
+        for trade in trades_of(answers)
+    ]
+
+
+def trade_differences(wanted: Iterable[tuple[int, ...]], found: Iterable[tuple[int, ...]]) -> int:
+    """Number of positions at which the two differ; surplus trades count as differences."""
+    return sum(left != right for left, right in zip_longest(wanted, found))
+
+
+def book_differences(row: BookRow, asks: list[tuple[int, int]], bids: list[tuple[int, int]]) -> int:
+    """Number of non-empty cells of ``row`` that differ from the found (price, quantity) levels."""
+    return _side_differences(row.asks, asks) + _side_differences(row.bids, bids)
+
+
+def _side_differences(wanted: tuple[tuple[int | None, int | None], ...], found: list[tuple[int, int]]) -> int:
+    differences = 0
+    for level, cells in enumerate(wanted):
+        have = found[level] if level < len(found) else (None, None)
+        differences += sum(cell is not None and cell != value for cell, value in zip(cells, have, strict=True))
+    return differences
+
+
+def write_trades(trades: Iterable[Sequence[object]], reports: ReportsFile) -> None:
+    """Write the fills in the format of ``trades.csv``."""
+    csv.writer(reports, lineterminator="\n").writerows([_TRADES_HEADER, *trades])

@@ -1,0 +1,1 @@
+"""The exchange on the log: its state machine, feeds, services and clients."""

@@ -1,0 +1,755 @@
+"""The client of the exchange: orders with decimal strings, or packed batches for the hot path."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from contextlib import aclosing, asynccontextmanager
+from dataclasses import dataclass
+from types import TracebackType
+from typing import Any, Final, Self, TypeAlias, Unpack
+
+import grpc
+
+from matchengine import compat
+from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
+from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
+from matchengine.venue.client.arguments import LimitArguments, OrderTerms, RuleArguments
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.client.feeds import (
+    FeedNodes,
+    SharedReports,
+    report_batches,
+    reports,
+    statuses,
+    trade_batches,
+    trades,
+)
+from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
+from matchengine.venue.client.live_books import LiveBook, LiveQueues
+from matchengine.venue.client.order_entry_stream import OrderEntryStream
+from matchengine.venue.client.reads_in_turn import ReadsInTurn
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class KeyedBatch:
+    """Commands with an idempotency key; see ``SubmitRequest`` in the protocol.  The answer may be ``FORGOTTEN``."""
+
+    commands: Sequence[pb.Command]
+    key: pb.IdempotencyKey
+
+
+#: A packed batch (see docs/layout.md), or commands with decimal strings.
+Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch
+
+#: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
+#: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
+MAX_TYPED_BYTES: Final = 2048
+#: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
+GATEWAY_UNREAD_BYTES: Final = 128 * 1024
+
+BUY: Final = pb.SIDE_BUY
+SELL: Final = pb.SIDE_SELL
+
+#: Good till cancel, immediate or cancel, fill or kill, until midnight (UTC).
+GTC: Final = pb.TIME_IN_FORCE_GTC
+IOC: Final = pb.TIME_IN_FORCE_IOC
+FOK: Final = pb.TIME_IN_FORCE_FOK
+DAY: Final = pb.TIME_IN_FORCE_DAY
+
+_DECIMAL_TERMS: Final = ("stop_price", "trail", "peg_offset", "display_quantity", "min_quantity")
+#: The ``exec_type`` of the report that a stop price was reached.
+_TRIGGERED: Final = "L"
+_WITHOUT_TERMS: Final = pb.OrderResponse()
+
+
+class OrderWire:
+    """Batches over ``OrderEntry.Stream``; the answer has the batch's form, and is ``brief`` or whole."""
+
+    def __init__(self, *, brief: bool = False) -> None:
+        self._brief = brief
+
+    def open(self, channel: grpc.aio.Channel) -> Any:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return OrderEntryStub(channel).Stream()
+
+    def request(
+        self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
+    ) -> pb.SubmitRequest:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        key = None
+        if isinstance(command, KeyedBatch):
+            key, command = command.key, command.commands
+        packed, commands = (command, ()) if isinstance(command, bytes) else (b"", command)
+        return pb.SubmitRequest(
+            session_id=session_id,
+            sequence=sequence,
+            acknowledged=acknowledged,
+            packed=packed,
+            commands=commands,
+            slices=True,
+            position=position,
+            brief=self._brief,
+            key=key,
+        )
+
+    def size(self, response: pb.SubmitResponse) -> int:
+        """Bytes, or reports."""
+        return len(response.packed) or len(response.reports)
+
+    def rest(self, response: pb.SubmitResponse, known: int) -> pb.SubmitResponse:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        response.packed = response.packed[known:]
+        del response.reports[:known]
+        return response
+
+    def answer(self, response: pb.SubmitResponse) -> pb.SubmitResponse:
+        """The response itself, which is decoded only when it is read."""
+        return response
+
+    def assembly(self) -> _Responses:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return _Responses()
+
+
+class _Responses:
+    """See :class:`matchengine.replication.client.session.Assembly`."""
+
+    def __init__(self) -> None:
+        self._whole = pb.SubmitResponse()
+        self._packed: list[bytes] = []
+
+    def add(self, response: pb.SubmitResponse) -> None:
+        """The next slice."""
+        if response.packed:
+            self._packed.append(response.packed)
+            response.packed = b""
+        self._whole.MergeFrom(response)
+
+    def whole(self) -> pb.SubmitResponse:
+        """The one response with all bytes or reports."""
+        self._whole.packed = b"".join(self._packed)
+        self._whole.position = 0
+        self._whole.more = False
+        return self._whole
+
+
+class ExchangeReader:
+    """Linearizable reads from all nodes in turn, without a session.  An async context manager.
+
+    With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
+    megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
+
+    ``background`` is for a program that polls.  Busy clients of a node then do not give way to its reads, which saves
+    them throughput, and a read takes longer beside them (``docs/security.md``).
+
+    A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
+    the caller and to that trader.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str],
+        *,
+        account: int = 1,
+        timeout_s: float = TIMEOUT_S,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
+        background: bool = False,
+        trader: str = "",
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        self.account = account
+        self.trader = trader
+        self._addresses = parse_addresses(addresses)
+        self._channels = Channels(tls, max_unread_bytes, background=background, cluster=cluster)
+        # A gateway follows many accounts, which should not all be served by one node.
+        self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
+        self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
+
+    async def close(self) -> None:
+        """End the connections."""
+        await self._channels.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()
+
+    async def depth(self, symbol: str, levels: int = 0) -> pb.DepthResponse:
+        """The book's best ``levels`` levels a side; 0 means all, up to 1,000."""
+        request = pb.DepthRequest(symbol=symbol, levels=levels)
+        return await self._reads.read(lambda stub: stub.Depth(request, timeout=ATTEMPT_S))
+
+    async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
+        """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
+
+        An id that was replaced finds the order as it is now, with its new ``cl_ord_id``.
+        Without a status, it has not existed since ``known_since``: all nodes have forgotten what was before.
+        """
+        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
+        _set_name(request, "", cl_ord_id)
+
+        def forgotten(order: pb.OrderResponse) -> int:
+            # From the first nanosecond on, nothing is missing.
+            return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
+
+        found: pb.OrderResponse = await self._reads.read_remembered(
+            lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
+        )
+        # Nodes of an older program tell the state in which the order has lost the id, with this status.
+        return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
+
+    async def open_orders(self) -> list[pb.OrderResponse]:
+        """The account's open orders, oldest first."""
+        return [order async for page in self.order_pages() for order in page.orders]
+
+    async def last_report(self) -> int:
+        """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
+        page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
+        return page.sequence
+
+    async def order_pages(self, *, after: int = 0) -> AsyncGenerator[pb.OpenOrdersResponse]:
+        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed."""
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after)
+        while True:
+            page: pb.OpenOrdersResponse = await self._reads.read(
+                lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
+            )
+            yield page
+            if not page.more:
+                return
+            request.after_order_id = page.orders[-1].order_id
+
+    async def executions(self, *, first: int = 1, limit: int = 0, all_reports: bool = False) -> pb.ExecutionsResponse:
+        """What the account has traded, from its report ``first`` on: a page of at most ``limit`` trades.
+
+        With ``all_reports`` it has all reports about the account's orders.  The next page begins with ``next``.  Nodes
+        forget old reports: ``known_from`` is above 0 if some are missing because all nodes have forgotten them.
+        """
+        request = pb.ExecutionsRequest(
+            account=self.account, trader=self.trader, first=first, limit=limit, all=all_reports
+        )
+
+        return await self._reads.read_remembered(
+            lambda stub: stub.Executions(request, timeout=ATTEMPT_S), lambda page: page.known_from, FeedsStub
+        )
+
+    async def parties(self, trade_id: int) -> pb.PartiesResponse:
+        """Both reports of a trade, with the accounts that have traded; none if all nodes have forgotten it.
+
+        With certificates, only administrators may ask.
+        """
+        request = pb.PartiesRequest(trade_id=trade_id)
+        return await self._reads.read_remembered(
+            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lambda found: not found.reports, FeedsStub
+        )
+
+    async def gateway_sessions(self) -> pb.GatewaySessionsResponse:
+        """All sessions between gateways and their clients."""
+        return await self._reads.read(lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=ATTEMPT_S))
+
+    async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
+        """The price of buying or selling ``quantity`` now."""
+        request = pb.QuoteRequest(symbol=symbol, side=side, quantity=_text("quantity", quantity))
+        return await self._reads.read(lambda stub: stub.Quote(request, timeout=ATTEMPT_S))
+
+    async def instruments(self) -> pb.InstrumentsResponse:
+        """All instruments."""
+        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
+
+    async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
+        """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""
+        request = pb.InstrumentStatusRequest(symbol=symbol)
+        return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=ATTEMPT_S))
+
+    async def account_status(self) -> pb.AccountResponse:
+        """The account's limits and positions."""
+        request = pb.AccountRequest(account=self.account, trader=self.trader)
+        return await self._reads.read(lambda stub: stub.Account(request, timeout=ATTEMPT_S))
+
+    async def grants(self, trader: str = "") -> pb.GrantsResponse:
+        """Which accounts a trader may act for, or all traders."""
+        request = pb.GrantsRequest(trader=trader)
+        return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
+
+    # --- feeds -----------------------------------------------------------------------------
+
+    def follow(self, symbol: str) -> LiveBook:
+        """A book that follows the exchange; see :class:`matchengine.venue.client.live_books.LiveBook`."""
+        return LiveBook(self._nodes, symbol)
+
+    def follow_by_order(self, symbol: str) -> LiveQueues:
+        """The same with each order of the book; see :class:`matchengine.venue.client.live_books.LiveQueues`."""
+        return LiveQueues(self._nodes, symbol)
+
+    def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
+        """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
+
+        They begin after the sequence in ``after``, or now.  GapError if a node cannot go on there, because that is too
+        long ago.
+        """
+        return trades(self._nodes, symbol, after)
+
+    def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
+        """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
+        return reports(self._nodes, self.account, after, self.trader)
+
+    def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
+        """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.
+
+        With None they begin now.  What the nodes have forgotten is left out; the batch after it has ``gap``.  A batch
+        is translated when its ``trades`` are read.
+        """
+        return trade_batches(self._nodes, symbol, after)
+
+    def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
+        """The reports of the account's orders, as :meth:`trade_batches`."""
+        return report_batches(self._nodes, self.account, after, self.trader)
+
+    def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
+        """Reports of many accounts through one stream, which costs far less than :meth:`report_batches` for each.
+
+        ``leader()`` is the address of the leader, which sends them soonest, or ``""``.
+        """
+        return SharedReports(self._nodes, leader)
+
+    def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
+        """As :meth:`instrument_status`, again after each change, and every few seconds.
+
+        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
+        default from now on.  ``gap`` is set if no node knows all of them.
+        """
+        return statuses(self._nodes, symbol, after)
+
+    async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
+        """Each open order of the account, then each order again after every change.
+
+        ``found`` is false when an order is no longer open.  Reports have no terms, such as stop prices, so only
+        the orders that are open at the start have these, as they are then.
+        """
+        after: int | None = None
+        with_terms: dict[int, pb.OrderResponse] = {}
+        async for page in self.order_pages():
+            # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
+            after = page.sequence if after is None else after
+            for order in page.orders:
+                with_terms[order.order_id] = order
+                yield order
+        async with aclosing(self.reports(after=after)) as reports:
+            async for report in reports:
+                if report.order_id:  # the end of a mass cancellation is a report, too
+                    order = _standing(report, with_terms.pop(report.order_id, _WITHOUT_TERMS))
+                    if order.found:
+                        with_terms[order.order_id] = order
+                    yield order
+
+    async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
+        """What the account has bought less sold, by symbol, again after each change.
+
+        Only instruments with the rule ``positions`` are told.
+        """
+        positions: dict[str, str] | None = None
+        async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:
+            async for batch in batches:
+                changed = {report.symbol: report.position for report in batch.reports if report.position}
+                standing = {position.symbol: position.quantity for position in batch.positions}
+                found = {**(positions or {}), **changed} if batch.reports else standing
+                if found != positions:
+                    positions = found
+                    yield dict(found)
+
+
+class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
+    """A session with an exchange.
+
+    :meth:`submit`, :meth:`apply` and :meth:`slices` send one batch, which must fit a log entry, as it is.  The other
+    methods take decimal strings.  Their commands share log entries with those of concurrent calls, so one client for
+    many coroutines is much faster than one for each.  Business rejects are reports, never exceptions.
+
+    With ``order_entry`` the session uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
+    faster for single orders and takes packed batches only: :meth:`submit`, :meth:`apply` and :meth:`slices` raise
+    TypeError for commands with decimal strings, and so do the methods that make them.
+
+    With ``brief``, commands with decimal strings are answered only by rejections and the ends of mass cancellations.
+    That is for those who follow the reports of their accounts anyway, and saves them and the leader much of the work.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str],
+        *,
+        account: int = 1,
+        name: str = "",
+        timeout_s: float = TIMEOUT_S,
+        window: int = WINDOW,
+        tls: TlsPath = "",
+        order_entry: bool = False,
+        brief: bool = False,
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        new_stream = OrderEntryStream if order_entry else None
+        super().__init__(
+            OrderWire(brief=brief),
+            addresses,
+            name=name,
+            timeout_s=timeout_s,
+            window=window,
+            tls=tls,
+            new_stream=new_stream,
+            cluster=cluster,
+        )
+        self.account = account
+        self._is_packed_only = order_entry
+        self._gathering = Gathering(self.session)
+
+    def check(self, command: Batch) -> None:
+        """RefusedError for a batch that is too large or empty, TypeError for anything that is not a batch."""
+        self._require_packed(command)
+        _check_batch(command)
+
+    def _require_packed(self, command: Batch) -> None:
+        """Raise TypeError for commands with decimal strings if the client uses binary order entry."""
+        if self._is_packed_only and not isinstance(command, bytes):
+            raise TypeError(
+                f"batch: {type(command).__name__} is not bytes; with order_entry=True the client takes packed batches "
+                "only (docs/layout.md), without it also decimal strings"
+            )
+
+    # --- orders ----------------------------------------------------------------------------
+
+    async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+        """Any number of commands, in order; all their reports, numbered by command through all batches.
+
+        Concurrent calls are executed in the order in which they were made; of a call with more than MOST_COMMANDS, that
+        many at a time.  UnknownOutcomeError when no report comes for ``timeout_s``: the commands may still take
+        effect, once.
+        """
+        self._require_packed(commands)
+        _check_commands(commands)
+        reports: list[pb.Report] = []
+        try:
+            for start in range(0, len(commands), MOST_COMMANDS):
+                reports += await self._gathering.add(commands[start : start + MOST_COMMANDS], start, self.timeout_s)
+        except TimeoutError:
+            raise self._no_answer() from None
+        return reports
+
+    async def new_order(
+        self,
+        symbol: str,
+        side: pb.Side,
+        quantity: str,
+        price: str,
+        *,
+        cl_ord_id: int | str,
+        time_in_force: pb.TimeInForce = GTC,
+        **terms: Unpack[OrderTerms],
+    ) -> list[pb.Report]:
+        """A limit order; with a ``stop_price``, one that waits for it; with a ``peg``, ``price`` may be "".
+
+        ``cl_ord_id`` is a number from 1 on, or a text of up to 36 characters, as in all methods.
+        """
+        # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
+        command = pb.Command(account=self.account)
+        order = command.new_order
+        _set_name(order, "", cl_ord_id)
+        order.symbol = symbol
+        order.side = side
+        order.ord_type = pb.ORD_TYPE_LIMIT
+        order.time_in_force = time_in_force
+        order.price = _text("price", price)
+        order.quantity = _text("quantity", quantity)
+        if terms:
+            _set_terms(order, compat.order_terms(terms))
+        return await self.send([command])
+
+    async def market_order(
+        self,
+        symbol: str,
+        side: pb.Side,
+        quantity: str,
+        *,
+        cl_ord_id: int | str,
+        time_in_force: pb.TimeInForce | None = None,
+        **terms: Unpack[OrderTerms],
+    ) -> list[pb.Report]:
+        """A market order, whose remainder is cancelled; with a ``stop_price``, one that waits for it.
+
+        The default ``time_in_force`` is GTC for one that waits, and IOC for others.
+        """
+        if time_in_force is None:
+            time_in_force = GTC if terms.get("stop_price") or terms.get("trail") else IOC
+        order = pb.NewOrder(
+            symbol=symbol,
+            side=side,
+            ord_type=pb.ORD_TYPE_MARKET,
+            time_in_force=time_in_force,
+            quantity=_text("quantity", quantity),
+        )
+        _set_name(order, "", cl_ord_id)
+        _set_terms(order, terms)
+        return await self.send([pb.Command(account=self.account, new_order=order)])
+
+    async def cancel_all(self, symbol: str = "", side: pb.Side = pb.SIDE_UNSPECIFIED) -> list[pb.Report]:
+        """Cancel all orders of the account, or those in one instrument or on one side.
+
+        The last report, of type "r", has their number.
+        """
+        request = pb.CancelAll(symbol=symbol, side=side)
+        return await self.send([pb.Command(account=self.account, cancel_all=request)])
+
+    async def cancel_all_after(self, seconds: float) -> None:
+        """Let all orders of the account be cancelled after a time, unless this is called again; 0 revokes it.
+
+        RefusedError if the exchange cannot do that yet.
+        """
+        request = pb.CancelAll(after=round(seconds * 1e9))
+        (report,) = await self.send([pb.Command(account=self.account, cancel_all=request)])
+        if report.reason:
+            raise RefusedError(f"cancel all after {seconds:g} s: {report.reason}")
+
+    @asynccontextmanager
+    async def cancel_on_disconnect(self, seconds: float) -> AsyncGenerator[None]:
+        """While this is open, the account's orders are cancelled if the exchange does not hear from it for a time.
+
+        The orders stay if the block ends without an error.  A call that fails is told in the log, and the next one is
+        made all the same.
+        """
+
+        async def go_on() -> None:
+            while True:
+                await asyncio.sleep(seconds / 3)
+                try:
+                    await self.cancel_all_after(seconds)
+                except MatchEngineError as error:
+                    where = {"account": self.account, "error": error}
+                    logger.warning("the orders of account %(account)s may be cancelled soon: %(error)s", where)
+
+        await self.cancel_all_after(seconds)
+        renewing = asyncio.create_task(go_on())
+        try:
+            yield
+        finally:
+            renewing.cancel()
+            await asyncio.wait([renewing])
+        await self.cancel_all_after(0)
+
+    async def cancel(self, cl_ord_id: int | str) -> list[pb.Report]:
+        """Cancel an open order."""
+        request = pb.CancelOrder()
+        _set_name(request, "orig_", cl_ord_id)
+        return await self.send([pb.Command(account=self.account, cancel=request)])
+
+    async def reduce(self, symbol: str, cl_ord_id: int | str, quantity: str) -> list[pb.Report]:
+        """Take ``quantity`` off an open order; it keeps its place."""
+        change = pb.ReduceOrder(quantity=_text("quantity", quantity))
+        _set_name(change, "orig_", cl_ord_id)
+        return await self.send([pb.Command(account=self.account, symbol=symbol, reduce=change)])
+
+    async def replace(
+        self,
+        symbol: str,
+        cl_ord_id: int | str,
+        quantity: str = "",
+        price: str = "",
+        *,
+        new_cl_ord_id: int | str = 0,
+        quantity_is_leaves: bool = False,
+        lose_place: bool = False,
+        post_only: bool = False,
+        self_trade: pb.SelfTrade = pb.SELF_TRADE_ALLOWED,
+    ) -> list[pb.Report]:
+        """Change price, quantity or both of an open order; see ``ReplaceOrder`` in the protocol for the flags."""
+        change = pb.ReplaceOrder(
+            price=_text("price", price),
+            quantity=_text("quantity", quantity),
+            quantity_is_leaves=quantity_is_leaves,
+            lose_place=lose_place,
+            post_only=post_only,
+            self_trade=self_trade,
+        )
+        _set_name(change, "orig_", cl_ord_id)
+        _set_name(change, "", new_cl_ord_id)
+        return await self.send([pb.Command(account=self.account, symbol=symbol, replace=change)])
+
+    # --- instruments -----------------------------------------------------------------------
+
+    async def add_instrument(self, symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentResponse:
+        """Create an instrument; a refusal of the exchange is named in ``reason``."""
+        return await self._define("AddInstrument", _definition(symbol, tick_size, lot_size))
+
+    async def change_instrument(self, symbol: str, tick_size: str = "", lot_size: str = "") -> pb.AddInstrumentResponse:
+        """Give an instrument another tick and lot size; what is left out stays.  Otherwise as :meth:`add_instrument`.
+
+        No order may be open there.  The instrument gets another number, and keeps its positions, limits and rules.
+        """
+        return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
+
+    async def delist_instrument(self, symbol: str) -> pb.AddInstrumentResponse:
+        """Accept nothing more in an instrument, in which no order may be open.  Otherwise as :meth:`add_instrument`."""
+        return await self._define("DelistInstrument", pb.DelistInstrumentRequest(symbol=symbol))
+
+    async def _define(
+        self, method: str, request: pb.AddInstrumentRequest | pb.DelistInstrumentRequest
+    ) -> pb.AddInstrumentResponse:
+        response: pb.AddInstrumentResponse = await self._alone(
+            method, request, f"this may still happen to {request.symbol}"
+        )
+        return response
+
+    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
+        """Set rules of an instrument; the phase begins last.  An empty text or 0 removes a rule.
+
+        With ``cancel_orders``, the open orders of all accounts in the instrument are cancelled then.
+
+        RefusedError for a value that is not valid.
+        """
+        request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**rules), cancel_orders=cancel_orders)
+        response = await self._alone("SetRules", request, f"the rules of {symbol} may still be set")
+        if response.reason:
+            raise RefusedError(f"rules of {symbol}: {response.reason}")
+
+    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
+        """Set limits of an account, in one instrument or in all; an empty text, 0 or False removes one.
+
+        RefusedError for a value that is not valid.
+        """
+        request = pb.SetLimitsRequest(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+        response = await self._alone("SetLimits", request, f"the limits of account {account} may still be set")
+        if response.reason:
+            raise RefusedError(f"limits of account {account}: {response.reason}")
+
+    async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
+        """Let a trader act for more accounts, given as (first, last); RefusedError for what is not valid."""
+        await self._set_grants(trader, accounts, revoke=False)
+
+    async def revoke(self, trader: str, accounts: Iterable[AccountRange] = ((0, LAST_ACCOUNT),)) -> None:
+        """Take accounts from a trader, by default all of them; orders after this one are refused on every node."""
+        await self._set_grants(trader, accounts, revoke=True)
+
+    async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:
+        ranges = [pb.AccountRange(first=first, last=last) for first, last in accounts]
+        request = pb.SetGrantsRequest(trader=trader, accounts=ranges, revoke=revoke)
+        response = await self._alone("SetGrants", request, f"the accounts of trader {trader} may still change")
+        if response.reason:
+            raise RefusedError(f"accounts of trader {trader}: {response.reason}")
+
+    async def change_gateway_sessions(self, changes: Sequence[pb.GatewaySessionChange]) -> list[pb.GatewaySession]:
+        """Change sessions between gateways and their clients; returns each of them as it was after its change.
+
+        RefusedError if the exchange cannot do that yet.
+        """
+        request = pb.ChangeGatewaySessionsRequest(changes=changes)
+        response = await self._alone("ChangeGatewaySessions", request, "sessions of gateways may still change")
+        return list(response.sessions)
+
+    async def _alone(self, method: str, request: Any, doubt: str) -> Any:
+        """The response to a command that is not part of the stream.
+
+        ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
+        """
+
+        async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
+            request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
+            return await getattr(OrderEntryStub(channel), method)(request, timeout=ATTEMPT_S)
+
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                return await self.session.alone(call)
+        except TimeoutError:
+            raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {doubt}") from None
+
+
+def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:
+    return pb.AddInstrumentRequest(
+        symbol=symbol, tick_size=_text("tick_size", tick_size), lot_size=_text("lot_size", lot_size)
+    )
+
+
+def _set_name(message: Any, prefix: str, name: int | str) -> None:
+    """Set a client order id, which is a number or a text."""
+    setattr(message, f"{prefix}{'text_id' if isinstance(name, str) else 'cl_ord_id'}", name)
+
+
+def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
+    for field, value in terms.items():
+        if field == "partner" and isinstance(value, str):
+            order.partner_text_id = value
+        else:
+            setattr(order, field, _text(field, value) if field in _DECIMAL_TERMS else value)
+    if order.expire_time:
+        order.time_in_force = pb.TIME_IN_FORCE_GTD
+    if order.stop_price or order.trail:
+        order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT
+
+
+def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
+    """How an order stands after a report; what reports do not tell is taken from ``terms``."""
+    is_triggered = report.exec_type == _TRIGGERED
+    return pb.OrderResponse(
+        found=bool(report.leaves_qty.strip("0.")),
+        order_id=report.order_id,
+        account=report.account,
+        cl_ord_id=report.cl_ord_id,
+        text_id=report.text_id,
+        symbol=report.symbol,
+        side=report.side,
+        price=report.price,
+        leaves_qty=report.leaves_qty,
+        cum_qty=report.cum_qty,
+        index=report.index,
+        ord_status=report.ord_status,
+        reason=report.reason,
+        stop_price="" if is_triggered else terms.stop_price,
+        peg=terms.peg,
+        peg_offset=terms.peg_offset,
+        time_in_force=terms.time_in_force,
+        expire_time=terms.expire_time,
+        display_quantity=terms.display_quantity,
+        trail="" if is_triggered else terms.trail,
+    )
+
+
+def _text(field: str, value: object) -> str:
+    """A decimal string as it is; TypeError for a Decimal or a float, which has more than one way to be written."""
+    if not isinstance(value, str):
+        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a decimal string such as '99.95'")
+    return value
+
+
+def _check_batch(command: Batch) -> None:
+    """Check before assigning a sequence: a command that cannot be sent would block all later ones."""
+    if isinstance(command, bytes):
+        if len(command) > MAX_BATCH_BYTES:
+            raise RefusedError(f"packed: {len(command)} bytes are above {MAX_BATCH_BYTES}; split the batch")
+        return
+    commands, fewest = (command.commands, 0) if isinstance(command, KeyedBatch) else (command, 1)
+    if not fewest <= len(commands) <= MAX_COMMANDS:
+        raise RefusedError(f"commands: {len(commands)} are not from {fewest} to {MAX_COMMANDS}; split the batch")
+    _check_commands(commands)
+
+
+def _check_commands(commands: Sequence[object]) -> None:
+    for position, each in enumerate(commands):
+        if not isinstance(each, pb.Command):
+            kinds = f"{type(commands).__name__} of {type(each).__name__}"
+            raise TypeError(f"batch: expected bytes or commands, got {kinds}")
+        if each.ByteSize() > MAX_TYPED_BYTES:
+            raise RefusedError(
+                f"commands: command {position} has {each.ByteSize()} bytes, above the limit of {MAX_TYPED_BYTES}"
+            )

@@ -1,0 +1,306 @@
+"""Streams from any node, which go on at another one when theirs is lost."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
+from typing import Any, Final, TypeAlias, TypeVar
+
+import grpc
+
+from matchengine.errors import ForbiddenError, GapError, NoLeaderError
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
+from matchengine.replication.client.grpc_calls import is_silence
+from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
+from matchengine.replication.client.waiting import waiting
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+
+#: Opens a stream (a grpc.aio.UnaryStreamCall) that begins after a sequence, or now for None.
+StreamOpener: TypeAlias = Callable[[FeedsStub, int | None], Any]
+
+T = TypeVar("T")
+
+#: Without news, nodes send an empty response every few seconds; after this time, a node is taken for lost.
+SILENCE_S: Final = 12
+#: How often a silent stream that follows the leader looks whether there is another one.
+_LOOK_S: Final = 0.25
+#: A node that has failed so often in a row does not keep others from telling a gap.
+_GONE: Final = 2
+
+
+def _no_leader() -> str:
+    return ""
+
+
+class FeedNodes:
+    """The nodes of a cluster, of which any can serve a feed; ``turn`` says with which one to begin."""
+
+    def __init__(self, addresses: Sequence[str], channels: Channels, timeout_s: float, turn: int = 1) -> None:
+        self._addresses = addresses
+        self._channels = channels
+        self._timeout_s = timeout_s
+        self._turn = turn - 1
+
+    async def stream(
+        self, open_stream: StreamOpener, after: Callable[[], int | None], leader: Callable[[], str] = _no_leader
+    ) -> AsyncGenerator[Any]:
+        """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
+
+        With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
+        A node that has started again has forgotten the past.  Its gap counts only if the others have one, too, or do
+        not answer twice in a row; the stream then goes on at the one that knows most.
+        RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
+        WrongClusterError if the nodes are not of the client's cluster.
+        """
+        loop = asyncio.get_running_loop()
+        silent_since = loop.time()
+        #: How often nodes have failed since their last response.
+        failures = Counter[str]()
+        gap: _Gap | None = None
+        followed = ""
+        # Other streams have turns of their own: each has to ask every node before it believes in a gap.
+        turn = self._turn
+        with waiting(self._addresses, self._channels.cluster):
+            while True:
+                if leader() in ("", followed):
+                    turn += 1
+                    self._turn = turn
+                    address = self._addresses[turn % len(self._addresses)]
+                else:
+                    address = followed = leader()
+                call = open_stream(FeedsStub(self._channels.get(address)), after())
+                try:
+                    response = await _next(call, leader, followed)
+                    is_usable = await confirm_cluster(address, self._addresses, self._channels)
+                    while is_usable and response is not grpc.aio.EOF:
+                        del failures[address]
+                        if getattr(response, "gap", False):
+                            if gap is None or gap.behind != after():
+                                gap = _Gap(after())
+                            gap.starts[address] = response.sequence
+                            if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
+                                break
+                            if (best := gap.best(address)) != address:
+                                turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
+                                break
+                        yield response
+                        silent_since = loop.time()
+                        if leader() not in ("", followed):
+                            break
+                        await notice_upgrade(address, self._addresses, self._channels)
+                        response = await _next(call, leader, followed)
+                except (TimeoutError, grpc.aio.AioRpcError) as error:
+                    if isinstance(error, grpc.aio.AioRpcError):
+                        await require_temporary(error, self._addresses, self._channels)
+                    failures[address] += 1
+                    # A node that hangs takes longer than the time limit, and others may still be well.
+                    if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
+                        raise await self._unserved(address, error) from error
+                finally:
+                    call.cancel()
+                await pause()
+
+    async def _unserved(self, address: str, error: TimeoutError | grpc.aio.AioRpcError) -> NoLeaderError:
+        if isinstance(error, TimeoutError):
+            why = f"{address}: it hangs"
+        elif is_silence(error):
+            why = await no_answer(self._addresses, self._channels)
+        else:
+            why = f"{address}: {error.details()}"
+        return NoLeaderError(f"no node could serve the feed within {self._timeout_s:g} s; {why}")
+
+
+class _Gap:
+    """What nodes have forgotten ``behind`` a sequence; ``starts`` has the one from which each goes on."""
+
+    def __init__(self, behind: int | None) -> None:
+        self.behind = behind
+        self.starts: dict[str, int] = {}
+        self._is_judged = False
+
+    def best(self, address: str) -> str:
+        """The node that knows most.  The second time, that is the one at ``address``: all forget more and more."""
+        if self._is_judged:
+            return address
+        self._is_judged = True
+        return min((address, *self.starts), key=self.starts.__getitem__)
+
+
+async def _next(call: Any, leader: Callable[[], str], followed: str) -> Any:
+    """The next response; TimeoutError if the node is silent for long, or if there is a leader after ``followed``."""
+    # In Python 3.11, wait_for ignores a cancellation that comes together with a response.
+    async with asyncio.timeout(SILENCE_S) as limit:
+        if leader is _no_leader:
+            return await call.read()
+        loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle
+
+        def look() -> None:
+            nonlocal timer
+            if leader() in ("", followed):
+                timer = loop.call_later(_LOOK_S, look)
+            elif not limit.expired():
+                limit.reschedule(loop.time())
+
+        timer = loop.call_later(_LOOK_S, look)
+        try:
+            return await call.read()
+        finally:
+            timer.cancel()
+
+
+async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[TradeBatch]:
+    """Each trade once, with the sequences; after a gap (``gap``) come the trades that are known."""
+    last_id = 0
+
+    def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
+        return stub.Trades(pb.TradesRequest(symbol=symbol, after=sequence, packed=True))
+
+    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
+        async for response in responses:
+            after = response.sequence
+            # After an interruption within a batch, its first trades come again.
+            batch = TradeBatch(response, last_id)
+            last_id = batch.last_id
+            yield batch
+
+
+async def report_batches(
+    nodes: FeedNodes, account: int, after: int | None, trader: str = ""
+) -> AsyncGenerator[ReportBatch]:
+    """Each report of an account's orders once, in order; gaps as in :func:`trade_batches`.
+
+    ForbiddenError unless the account is granted to the caller, and to the ``trader`` for whom it acts.
+    """
+
+    def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
+        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True, trader=trader))
+
+    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
+        async for response in responses:
+            after = response.sequence
+            yield ReportBatch(response)
+
+
+class SharedReports:
+    """The reports of many accounts through one stream, which :meth:`run` keeps open at the leader.
+
+    The other nodes learn up to 10 ms later that an order is committed, if no other one follows it.
+    """
+
+    def __init__(self, nodes: FeedNodes, leader: Callable[[], str]) -> None:
+        self._nodes = nodes
+        self._leader = leader
+        self._followed: dict[int, _Followed] = {}
+        self._last_number = 0
+        #: What the node of the present stream has to be told; None when that stream has ended.
+        self._requests: asyncio.Queue[pb.ManyReportsRequest | None] = asyncio.Queue()
+
+    async def run(self) -> None:
+        """Receive reports until cancelled; raises the errors of :meth:`FeedNodes.stream`."""
+        async with aclosing(self._nodes.stream(self._open, lambda: None, self._leader)) as responses:
+            async for response in responses:
+                for part in response.parts:
+                    followed = self._followed.get(part.number)
+                    if followed is not None:
+                        followed.take(part)
+
+    def _open(self, stub: FeedsStub, _after: int | None) -> Any:
+        # gRPC does not end the task that waits for the requests of a call that has failed.
+        self._requests.put_nowait(None)
+        self._requests = asyncio.Queue()
+        for number, followed in self._followed.items():
+            self._requests.put_nowait(followed.request(number))
+        return stub.ManyReports(_taken_from(self._requests))
+
+    async def batches(self, account: int, after: int, trader: str = "") -> AsyncGenerator[ReportBatch]:
+        """See :func:`report_batches`."""
+        self._last_number += 1
+        number, followed = self._last_number, _Followed(account, after, trader)
+        self._followed[number] = followed
+        self._requests.put_nowait(followed.request(number))
+        try:
+            while not (batch := await followed.next_batch()).gap:
+                after = batch.sequence
+                yield batch
+        finally:
+            del self._followed[number]
+            self._requests.put_nowait(pb.ManyReportsRequest(number=number))
+        # Other nodes may know what is missing.  A stream of its own asks them all.
+        async with aclosing(report_batches(self._nodes, account, after, trader)) as batches:
+            async for own in batches:
+                yield own
+
+
+class _Followed:
+    """An account whose reports up to the sequence ``after`` have been received."""
+
+    def __init__(self, account: int, after: int, trader: str) -> None:
+        self._begin = pb.ReportsRequest(account=account, after=after, packed=True, trader=trader)
+        self._received: asyncio.Queue[ReportBatch | ForbiddenError] = asyncio.Queue()
+
+    def take(self, part: pb.ManyReportsResponse.Part) -> None:
+        """Keep what the node has sent about the account."""
+        if part.refusal:
+            self._received.put_nowait(ForbiddenError(part.refusal))
+        else:
+            self._begin.after = part.response.sequence
+            self._received.put_nowait(ReportBatch(part.response))
+
+    async def next_batch(self) -> ReportBatch:
+        """The oldest batch that was received; ForbiddenError if the account is not granted."""
+        received = await self._received.get()
+        if isinstance(received, ForbiddenError):
+            raise received
+        return received
+
+    def request(self, number: int) -> pb.ManyReportsRequest:
+        """What has to be asked for now."""
+        return pb.ManyReportsRequest(number=number, begin=self._begin)
+
+
+async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:
+    while (item := await queue.get()) is not None:
+        yield item
+
+
+async def trades(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.Trade]:
+    """Each trade once; GapError if no node knows what came next."""
+    async with aclosing(trade_batches(nodes, symbol, after)) as responses:
+        async for response in responses:
+            _require_no_gap(response, f"trades of {symbol}", after)
+            after = response.sequence
+            for trade in response.trades:
+                yield trade.message()
+
+
+async def reports(nodes: FeedNodes, account: int, after: int | None, trader: str = "") -> AsyncGenerator[pb.Report]:
+    """Each report of an account's orders once, in order; GapError if no node knows what came next."""
+    async with aclosing(report_batches(nodes, account, after, trader)) as responses:
+        async for response in responses:
+            _require_no_gap(response, f"reports of account {account}", after)
+            after = response.sequence
+            for report in response.reports:
+                yield report
+
+
+async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
+    """The status of an instrument, again after each change."""
+
+    def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
+        return stub.InstrumentStatus(pb.InstrumentStatusRequest(symbol=symbol, after=sequence))
+
+    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
+        async for response in responses:
+            after = response.sequence or after  # older nodes tell no changes
+            yield response
+
+
+def _require_no_gap(response: TradeBatch | ReportBatch, what: str, after: int | None) -> None:
+    if response.gap:
+        raise GapError(f"{what}: those after sequence {after} are no longer known; begin again without it")

@@ -1,0 +1,276 @@
+"""Rejections in words: the field, its value and the rule that it has broken.
+
+A report has only the name of a reason.  The values are in the command, and the rules are read from the cluster
+afterwards.  Where they are missing or have changed meanwhile, the text names the rule without its figure.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
+from decimal import Decimal
+from difflib import get_close_matches
+from typing import Final, NamedTuple
+
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.client_ids import FIRST_TEXT, MAX_TEXT_ID, number_of
+from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
+from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
+from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
+
+#: What is wrong with a price or a quantity, by the end of the reason's name.
+_OF_NUMBERS: Final = {
+    "MALFORMED": "is not a decimal number such as 1000 or 0.5",
+    "TOO_PRECISE": "is not a multiple of the {step}",
+    "OFF_TICK": "is not a multiple of the {step}",
+    "OFF_LOT": "is not a multiple of the {step}",
+    "ZERO": "is not above 0",
+    "NEGATIVE": "is not above 0",
+    "OVERFLOW": "is too large for the {step}",
+}
+#: The rule behind each other reason; the names in braces are those of ``_Rejected.words``.
+_RULES: Final = {
+    "UNKNOWN_ORDER": "account {account} has no open order {order}",
+    "DUPLICATE_CL_ORD_ID": "id {id} is that of an open order of account {account}",
+    "INVALID_SIDE": "the side is neither buy nor sell",
+    "INVALID_ORD_TYPE": "the order type is not one of market, limit, stop and stop limit",
+    "INVALID_TIME_IN_FORCE": (
+        "time in force {time_in_force} is not for a {type} order: a stop order has to wait, and an auction needs a "
+        "limit order"
+    ),
+    "INVALID_CL_ORD_ID": (
+        f"id {{id}} is neither a number from 1 on nor 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
+    ),
+    "TOO_MANY_ACCOUNTS": f"account {{account}} is new, and the exchange has its limit of {MAX_ACCOUNTS} accounts",
+    "POST_ONLY_WOULD_TRADE": "the order is post-only, and would trade at once at {price}",
+    "PRICE_NOT_ALLOWED": "price {price} is given, but a market order has none",
+    "PRICE_OFF_TICK": "price {price} is not on the price steps of {symbol}: {steps}",
+    "PRICE_OUT_OF_LIMITS": "price {price} is outside the limits of {symbol}{prices}",
+    "INVALID_STOP_PRICE": (
+        "stop {stop} is not valid: a stop order has either a stop price, or a trail below 100% from a last trade"
+    ),
+    "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given, but the change keeps the quantity",
+    "QUANTITY_OVERFLOW": "quantity {quantity} is too large together with what has been executed",
+    "QUANTITY_OUT_OF_LIMITS": "quantity {quantity} is outside the limits of {symbol} or account {account}{quantities}",
+    "AMOUNT_OUT_OF_LIMITS": (
+        "quantity {quantity} times price {price} is outside the limits of {symbol} or account {account}{amounts}"
+    ),
+    "INVALID_DISPLAY_QUANTITY": (
+        f"display quantity {{display}} is not valid: an iceberg rests in the book, in at most {MAX_PARTS} parts"
+    ),
+    "INVALID_MIN_QUANTITY": (
+        "minimum quantity {minimum} is not valid: it is at most the quantity {quantity}, and not for stop or post-only "
+        "orders"
+    ),
+    "INVALID_EXPIRE_TIME": "the expire time has passed, or the time in force {time_in_force} has none",
+    "INVALID_FLAGS": "post-only or self-trade prevention is given for an order that cannot have it",
+    "TERMS_NOT_ALLOWED": "only a new order can have a stop price, a peg, a partner, or a display or minimum quantity",
+    "NOT_IN_THIS_PHASE": "{symbol} does not accept this order in the phase {phase}",
+    "INVALID_PARTNER": (
+        "partner {partner} is not an open order of account {account} in {symbol} that can be paired with this one"
+    ),
+    "INVALID_PEG": (
+        "the peg is not valid: it is for limit orders, an offset needs one, and a floating order has to rest, within "
+        f"{MAX_FLOATING_OFFSET} ticks and without other terms"
+    ),
+    "NO_PRICE_FOR_PEG": "the book of {symbol} lacks the price that the peg refers to",
+    "INSTRUMENT_DELISTED": "{symbol} is delisted",
+    "ACCOUNT_BLOCKED": "account {account} is blocked, and can only cancel and reduce",
+    "TOO_MANY_ORDERS": "account {account} has as many open orders as it may{orders}",
+    "TOO_FAST": "account {account} has sent as many orders in this second as it may{rate}",
+    "POSITION_OUT_OF_LIMITS": (
+        "quantity {quantity}, with open orders, takes the position of account {account} in {symbol} beyond its "
+        "limit{position}"
+    ),
+    "ACCOUNT_NOT_GRANTED": "account {account} is not granted to this trader (`matchengine access grant`)",
+}
+_OF_LISTINGS: Final = {
+    "DUPLICATE_INSTRUMENT": "{symbol} is listed already; `matchengine instrument change` gives it other sizes",
+    "TOO_MANY_INSTRUMENTS": f"the exchange has had its limit of {MAX_INSTRUMENTS} listings",
+    "INSTRUMENT_DELISTED": "{symbol} is delisted",
+    "ORDERS_ARE_OPEN": "`matchengine instrument set {symbol} --phase halted --cancel-orders` cancels its open orders",
+    "UNITS_DO_NOT_FIT": "a position, limit or rule of {symbol} is not a multiple of the new tick or lot",
+}
+#: With these the exchange rejects what its feature level does not have.
+_OF_LEVELS: Final = frozenset(
+    {"INVALID_ORD_TYPE", "INVALID_TIME_IN_FORCE", "INVALID_CL_ORD_ID", "INVALID_FLAGS", "UNKNOWN_COMMAND"}
+)
+_MOST_SYMBOLS: Final = 5
+
+
+class RejectionFacts(NamedTuple):
+    """What is known of the exchange's rules; ``level`` is its machine level."""
+
+    instruments: Sequence[pb.Instrument] = ()
+    status: pb.InstrumentStatusResponse | None = None
+    account: pb.AccountResponse | None = None
+    level: int | None = None
+
+
+async def read_facts(reader: ExchangeReader, command: pb.Command) -> RejectionFacts:
+    """The facts for a command of the reader's account, without the level, as far as the cluster tells them."""
+    facts, symbol = RejectionFacts(), _symbol_of(command)
+    with contextlib.suppress(MatchEngineError):
+        facts = facts._replace(instruments=(await reader.instruments()).instruments)
+        if any(each.symbol == symbol for each in facts.instruments):
+            facts = facts._replace(status=await reader.instrument_status(symbol))
+            facts = facts._replace(account=await reader.account_status())
+    return facts
+
+
+def explain_rejection(command: pb.Command, reason: str, facts: RejectionFacts) -> str:
+    """Why the exchange has rejected ``command`` with ``reason``; empty for a reason that this program does not know."""
+    rejected = _Rejected(command, facts)
+    if reason == "UNKNOWN_INSTRUMENT":
+        return _unknown_symbol(rejected.symbol, facts.instruments)
+    if reason in _OF_LEVELS and facts.level is not None:
+        for what, level in rejected.features():
+            if level > facts.level:
+                return (
+                    f"{what} needs machine level {level}, and the cluster is at {facts.level}; "
+                    "`matchengine cluster upgrade` raises it"
+                )
+    return rejected.wrong_number(reason) or _RULES.get(reason, "").format_map(rejected.words())
+
+
+def explain_listing(symbol: str, reason: str) -> str:
+    """Why the exchange has not added, changed or delisted an instrument; empty as for :func:`explain_rejection`."""
+    return _OF_LISTINGS.get(reason, "").format(symbol=symbol)
+
+
+def _symbol_of(command: pb.Command) -> str:
+    return command.new_order.symbol or command.cancel_all.symbol or command.symbol
+
+
+def _unknown_symbol(symbol: str, instruments: Sequence[pb.Instrument]) -> str:
+    listed = [each.symbol for each in instruments if not each.delisted]
+    folded = {each.casefold(): each for each in listed}
+    text = f"symbol {_shown(symbol)} is not listed"
+    if close := get_close_matches(symbol.casefold(), folded, 1):
+        return f"{text}; did you mean {folded[close[0]]}?"
+    return f"{text}; there is {', '.join(listed)}" if 0 < len(listed) <= _MOST_SYMBOLS else text
+
+
+def _shown(text: str) -> str:
+    """A user's value: in quotes unless it is a plain word or number, and never long."""
+    is_plain = text.isascii() and text.replace(".", "").removeprefix("-").isalnum() and text[0] != "."
+    return text if is_plain and len(text) <= MAX_TEXT else repr(text[:MAX_TEXT])
+
+
+def _figures(**figures: str | int) -> str:
+    """Those that are set, in brackets: `` (min 10, max 500)``."""
+    named = [f"{name.replace('_', ' ')} {value}" for name, value in figures.items() if value]
+    return f" ({', '.join(named)})" if named else ""
+
+
+def _name(prefix: str, names: Iterable[tuple[str, int]], number: int) -> str:
+    """The value of an enum in words."""
+    name = next((name for name, value in names if value == number), str(number))
+    return name.removeprefix(prefix).lower().replace("_", " ")
+
+
+def _in_units(step: str) -> tuple[int, int]:
+    """The decimals of a tick or lot, and its size in units of the last one."""
+    decimals = len(step.partition(".")[2])
+    return decimals, int(Decimal(step).scaleb(decimals))
+
+
+class _Rejected:
+    """The values of a command, and the rules that hold for it."""
+
+    def __init__(self, command: pb.Command, facts: RejectionFacts) -> None:
+        self._command = command
+        self._facts = facts
+        self._order = command.new_order
+        self.symbol = _symbol_of(command)
+        self._price = self._order.price or command.replace.price
+        self._quantity = self._order.quantity or command.replace.quantity or command.reduce.quantity
+        self._text_id = self._order.text_id or command.replace.text_id
+
+    def features(self) -> Iterator[tuple[str, int]]:
+        """What the command has beyond machine level 0, each with the level that it needs."""
+        order, change = self._order, self._command.replace
+        time_in_force = f"time in force {self.words()['time_in_force']}"
+        for_auctions = (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
+        found = (
+            (order.floating, "a floating order", 3),
+            (number_of(self._text_id) >= FIRST_TEXT, f"the text id {self._text_id}", 2),
+            (order.trail, "a trailing stop", 2),
+            (order.peg, "a peg", 2),
+            (order.partner or order.partner_text_id, "a partner", 2),
+            (order.time_in_force in for_auctions, time_in_force, 2),
+            (self._command.cancel_all.HasField("after"), "a cancellation at a later time", 2),
+            (order.time_in_force in (FOK, DAY, pb.TIME_IN_FORCE_GTD), time_in_force, 1),
+            (order.stop_price, "a stop price", 1),
+            (order.display_quantity, "a display quantity", 1),
+            (order.min_quantity, "a minimum quantity", 1),
+            (order.post_only or change.post_only, "post-only", 1),
+            (order.self_trade or change.self_trade, "self-trade prevention", 1),
+            (self._command.HasField("cancel_all"), "cancelling all orders", 1),
+        )
+        return ((what, level) for is_used, what, level in found if is_used)
+
+    def wrong_number(self, reason: str) -> str:
+        """The first price or quantity that is wrong in itself for ``reason``, and its fault; empty if none is."""
+        kind, _, fault = reason.partition("_")
+        if kind not in ("PRICE", "QUANTITY") or fault not in _OF_NUMBERS:
+            return ""
+        order = self._order
+        if kind == "PRICE":
+            trail, offset = order.trail.removesuffix("%"), order.peg_offset.removeprefix("-")
+            fields = {"price": self._price, "offset": offset, "trail": trail, "stop price": order.stop_price}
+        else:
+            fields = {
+                "quantity": self._quantity,
+                "display quantity": order.display_quantity,
+                "minimum quantity": order.min_quantity,
+            }
+        given = [(field, text) for field, text in fields.items() if text] or [(kind.lower(), "")]
+        step = "tick" if kind == "PRICE" else "lot"
+        if self._facts.status is not None:
+            sizes = self._facts.status.instrument
+            (price_decimals, tick), (quantity_decimals, lot) = _in_units(sizes.tick_size), _in_units(sizes.lot_size)
+            instrument = Instrument(0, "", price_decimals, quantity_decimals, tick, lot)
+            parse, size = (parse_price, sizes.tick_size) if kind == "PRICE" else (parse_quantity, sizes.lot_size)
+            step = f"{step} {size}"
+            given = [(field, text) for field, text in given if parse(instrument, text)[1] is Reason[reason]]
+        fields_and_values = " or ".join(f"{field} {_shown(text)}" for field, text in given)
+        return fields_and_values and f"{fields_and_values} {_OF_NUMBERS[fault].format(step=step)}"
+
+    def words(self) -> dict[str, object]:
+        """What the texts of rules may name."""
+        command, order = self._command, self._order
+        rules = (self._facts.status or pb.InstrumentStatusResponse()).rules
+        account = self._facts.account or pb.AccountResponse()
+        held = (each for each in account.positions if each.symbol == self.symbol and not each.delisted)
+        position = next(held, pb.Position())
+        changes = (command.cancel, command.reduce, command.replace)
+        return {
+            "account": command.account,
+            "symbol": self.symbol,
+            "id": _shown(self._text_id or str(order.cl_ord_id or command.replace.cl_ord_id)),
+            "order": _shown(str(next(filter(None, (each.orig_text_id or each.orig_cl_ord_id for each in changes)), 0))),
+            "partner": _shown(order.partner_text_id or str(order.partner)),
+            "type": _name("ORD_TYPE_", pb.OrdType.items(), order.ord_type),
+            "time_in_force": _name("TIME_IN_FORCE_", pb.TimeInForce.items(), order.time_in_force),
+            "phase": _name("PHASE_", pb.Phase.items(), rules.phase) if rules.HasField("phase") else "that it is in",
+            "price": self._price or "of the order",
+            "quantity": self._quantity or "of the order",
+            "stop": " and ".join(filter(None, (order.stop_price, order.trail))),
+            "display": order.display_quantity or "of the order",
+            "minimum": order.min_quantity,
+            "steps": rules.price_steps or f"at most {rules.price_digits or 'so many'} significant digits",
+            "prices": _figures(low=rules.low_price, high=rules.high_price),
+            "quantities": _figures(
+                min=rules.min_quantity, max=rules.max_quantity, account_max=position.limits.max_order_quantity
+            ),
+            "amounts": _figures(
+                min=rules.min_amount, max=rules.max_amount, account_max=position.limits.max_order_amount
+            ),
+            "orders": _figures(max=account.limits.max_orders),
+            "rate": _figures(max=account.limits.max_rate),
+            "position": _figures(position=position.quantity, max=position.limits.max_position),
+        }

@@ -1,0 +1,137 @@
+"""What clients hear of accounts: reports behind a sequence, in slices."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from matchengine.exchange.layout import REPORT
+from matchengine.util.answers import pieces
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
+from matchengine.venue.server.grants import require_account
+from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.server.packed_reports import ReportPacker
+from matchengine.venue.server.translation import Translator
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.feeds.feed import Feed, Span
+    from matchengine.venue.feeds.positions import AccountPositions
+
+
+class ReportSource:
+    """Begins the reports of accounts for clients."""
+
+    def __init__(self, node: RaftNode, followers: Followers) -> None:
+        self.node = node
+        self.followers = followers
+        self.translator = Translator(node)
+
+    @asynccontextmanager
+    async def begin(self, request: pb.ReportsRequest) -> AsyncIterator[AccountReports]:
+        """The reports that are asked for, behind a linearizable read.
+
+        Raises ForbiddenError for the account of somebody else.
+        """
+        require_account(self.node, request.account, request.trader)
+        accounts = self.followers.accounts
+        async with self.followers.follow(accounts, request.account) as feed:
+            sequence = feed.sequence
+            if request.HasField("after"):
+                sequence = request.after
+                await self.followers.reach_back(accounts, feed, sequence)
+            positions = await self.followers.positions(feed, sequence)
+            # The log has gone on meanwhile, perhaps with a revocation.
+            require_account(self.node, request.account, request.trader)
+            yield AccountReports(self, feed, positions, request)
+
+
+class AccountReports:
+    """The reports of one account for one client, which has heard everything up to the sequence of ``positions``."""
+
+    def __init__(
+        self, source: ReportSource, feed: Feed, positions: AccountPositions, request: pb.ReportsRequest
+    ) -> None:
+        self.feed = feed
+        #: Whether the client takes packed reports.
+        self.takes_packed = request.packed
+        #: For whom a gateway follows the account, or ``""``.
+        self.trader = request.trader
+        self._source = source
+        self._positions = positions
+        #: Where the work for the last news counts.
+        self.share = source.followers.share
+
+    @property
+    def sequence(self) -> int:
+        """How far the client has heard."""
+        return self._positions.sequence
+
+    @property
+    def is_known(self) -> bool:
+        """Whether this node knows the positions at that sequence."""
+        return not self._positions.are_outdated
+
+    def require_grant(self) -> None:
+        """Raise ForbiddenError if the account was revoked."""
+        require_account(self._source.node, self.feed.number, self.trader)
+
+    def stand(self, response: pb.ReportsResponse, *, gap: bool = False) -> pb.ReportsResponse:
+        """Tell the sequence and the positions there, in ``response``."""
+        self._source.translator.add_positions(response, self._positions)
+        response.gap = gap
+        return response
+
+    async def news(
+        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
+    ) -> AsyncIterator[pb.ReportsResponse]:
+        """All that is new, in slices; without news, how the account stands, if that is known.
+
+        Raises ForbiddenError if the account was revoked.
+        """
+        followers, feed = self._source.followers, self.feed
+        if self._positions.are_outdated:
+            self._positions = await followers.positions(feed, self.sequence)
+        self.share = followers.share_of(feed, self.sequence)
+        # After the wait, in which the feed may have got reports from behind a revocation.
+        self.require_grant()
+        spans = feed.since(self.sequence, READ_BYTES)
+        if spans is None:
+            self._positions = await followers.positions(feed, feed.start)
+            if self._positions.are_outdated:
+                # The feed has moved on meanwhile.  Where it ends, the positions are always known.
+                self._positions = await followers.when_current(
+                    followers.accounts, lambda: followers.positions_now(feed)
+                )
+        if not spans:
+            if self.is_known:  # otherwise the client is ahead of this node
+                yield self.stand(new_response(), gap=spans is None)
+            return
+        most = followers.packed_per_slice if is_packed else UPDATES_PER_SLICE
+        news = self._pieces(spans, most)
+        while self.sequence < spans[-1].sequence:
+            response, first = new_response(), self.sequence
+            with self.share.working():
+                add = self._filler(response, is_packed=is_packed)
+                for data, span in news:
+                    add(data, span)
+                    if self.sequence - first >= most:
+                        break
+            response.sequence = self.sequence
+            yield response
+
+    def _pieces(self, spans: list[Span], most: int) -> Iterator[tuple[bytes, Span]]:
+        """The reports that the client has not heard, at most ``most`` at a time."""
+        for span in spans:
+            for data in pieces(span.records, most * REPORT.size, (self.sequence - span.previous) * REPORT.size):
+                yield data, span
+
+    def _filler(self, response: pb.ReportsResponse, *, is_packed: bool) -> Callable[[bytes, Span], None]:
+        """A function that adds the next reports to a response, and takes the positions behind them."""
+        source, positions = self._source, self._positions
+        if is_packed:
+            return ReportPacker(response.packed, engine_of(source.node), self.feed.number, positions).add
+        return partial(source.translator.add_own_reports, response, positions=positions)

@@ -1,0 +1,94 @@
+"""The rules of an instrument as clients write them, and as packed records."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, cast
+
+from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
+from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, RULE_UNITS, CommandType, Phase, Reason, Rule, Unit
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.typed_values import AMOUNT, PRICE, QUANTITY, Text, TypedValues, settings_batch
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.exchange.matching_engine import MatchingEngine
+
+_TEXTS: Final = {Unit.TICKS: PRICE, Unit.LOTS: QUANTITY, Unit.AMOUNT: AMOUNT}
+#: It stands for several numbers, so :func:`_steps` parses it.
+_PARSED_APART: Final[Text] = (lambda _instrument, _text: (0, Reason.NONE), lambda _instrument, _value: "")
+_RULES: Final = TypedValues(
+    pb.InstrumentRules,
+    Rule,
+    {rule: _TEXTS[unit] for rule, unit in RULE_UNITS.items()} | {Rule.PRICE_STEP: _PARSED_APART},
+)
+_A_MILLION: Final = 1_000_000
+_MAX_DIGITS: Final = len(str(MAX_INT64))
+
+
+def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_orders: bool = False) -> bytes:
+    """The batch that sets all given rules, the phase last, and may then cancel all orders.
+
+    Raises InvalidArgumentError for an invalid value.
+    """
+    values = {} if cancels_orders and not rules.ListFields() else _RULES.parse(rules, instrument)
+    steps = _steps(instrument, rules.price_steps) if values.pop(Rule.PRICE_STEP, None) is not None else []
+    for rule, value in values.items():
+        _check(rule, value)
+    in_order = sorted(values.items(), key=lambda item: (item[0] == Rule.PHASE, item[0]))
+    settings = [*steps, *((rule, value, 0) for rule, value in in_order)]
+    place = (0, 0, instrument.number, 0, 0, 0, 0)
+    last = COMMAND.pack(CommandType.CANCEL_ALL, 0, *place, 0, 0) if cancels_orders else b""
+    return settings_batch(CommandType.SET_RULE, instrument.number, 0, settings, last)
+
+
+def _steps(instrument: Instrument, text: str) -> list[tuple[int, int, int]]:
+    """The settings that replace all steps of an instrument's prices."""
+    # The exchange judges each setting by itself.  It would drop the old table, and keep a part of an invalid one.
+    entries = text.split()
+    if len(entries) > MAX_RANGES:
+        raise InvalidArgumentError(f"price_steps: {len(entries)} entries are above the limit of {MAX_RANGES}")
+    settings: list[tuple[int, int, int]] = [(Rule.PRICE_STEP, 0, 0)]
+    last_start, last_step = -1, 1
+    for entry in entries:
+        named = f"price_steps: {entry[:MAX_TEXT]!r}"
+        (start, start_fault), (step, _) = (parse_price(instrument, each) for each in entry.partition(":")[::2])
+        if start_fault not in (Reason.NONE, Reason.PRICE_ZERO) or not step:
+            raise InvalidArgumentError(f"{named} is not a price and its step, such as 10:0.05")
+        if start <= last_start:
+            raise InvalidArgumentError(f"{named} does not begin above the entry before")
+        if start % step or start % last_step:
+            raise InvalidArgumentError(f"{named} does not begin at a multiple of its step and of the one before")
+        settings.append((Rule.PRICE_STEP, step, start))
+        last_start, last_step = start, step
+    return settings
+
+
+def _check(rule: Rule, value: int) -> None:
+    field = _RULES.fields[rule]
+    phases = [int(phase) for phase in Phase if phase != Phase.DELISTED]
+    if rule == Rule.PHASE and value not in phases:
+        raise InvalidArgumentError(f"{field}: {value} is not one of {', '.join(map(str, phases))}")
+    if rule == Rule.PRICE_DIGITS and value > _MAX_DIGITS:
+        raise InvalidArgumentError(f"{field}: no price has {value} digits; it is a number from 0 to {_MAX_DIGITS}")
+    if rule == Rule.REFRESH_SEED and value < 0:
+        raise InvalidArgumentError(f"{field}: {value} is below 0")
+    is_time_of_day = Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT
+    if value < 0 or (is_time_of_day and value > A_DAY):
+        raise InvalidArgumentError(f"{field}: {value} ns is not a time from 0 to {A_DAY}")
+    if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and value > _A_MILLION:
+        raise InvalidArgumentError(f"{field}: {value} millionths are more than the whole amount")
+
+
+def wire_rules(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentRules:
+    """All rules that are set, and the phase."""
+    rules = pb.InstrumentRules(phase=cast("pb.Phase", engine.rule(instrument.number, Rule.PHASE)))
+    # The seed would tell others how large an iceberg is.
+    told = (rule for rule in _RULES.fields if rule != Rule.REFRESH_SEED)
+    _RULES.fill(rules, {rule: engine.rule(instrument.number, rule) for rule in told}, instrument)
+    if steps := engine.price_steps(instrument.number):
+        rules.price_steps = " ".join(
+            f"{format_price(instrument, start)}:{format_price(instrument, step)}" for start, step in steps
+        )
+    return rules

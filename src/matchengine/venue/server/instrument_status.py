@@ -1,0 +1,138 @@
+"""What is going on in an instrument: its phase, its rules, and what an auction would do."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextvars import Context
+from typing import TYPE_CHECKING, Final, TypeAlias, cast
+
+from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.types import Phase, Rule
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.followers import QUIET_S
+from matchengine.venue.server.instrument_rules import wire_rules
+from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.feeds.phase_changes import PhaseChanges
+
+#: How often a node looks for changes, in seconds.
+_LOOK_S: Final = 0.25
+
+#: Numbers that change with the status of an instrument.
+Mark: TypeAlias = tuple[int, ...]
+
+
+class InstrumentStatuses:
+    """Reads the status of instruments, for any number of clients that wait for changes."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._changes: dict[int, asyncio.Task[tuple[pb.InstrumentStatusResponse, Mark]]] = {}
+        #: The marks of the statuses that the clients who wait have heard.
+        self._heard: dict[int, set[Mark]] = {}
+
+    async def now(self, instrument: Instrument) -> tuple[pb.InstrumentStatusResponse, Mark]:
+        """The status after all that was committed before the call, and its mark for :meth:`change`."""
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        if (exchange := recorded_exchange_of(self._node)) is not None:
+            exchange.phases.reach(index)
+        mark = self._mark(instrument)
+        if engine.rule(instrument.number, Rule.PHASE) == Phase.CONTINUOUS:
+            status = _status(engine, instrument)
+        else:
+            # Any number of orders may cross the book.  Count them on a thread, while no entry is applied.
+            index, status = await self._node.examine(lambda: _status(engine, instrument))
+        status.index = index
+        return status, mark
+
+    async def change(self, instrument: Instrument, heard: Mark) -> tuple[pb.InstrumentStatusResponse, Mark]:
+        """The status that follows the one with the mark ``heard``, or the same again after some seconds.
+
+        Clients of one instrument wait together.
+        """
+        number = instrument.number
+        self._heard.setdefault(number, set()).add(heard)
+        if number not in self._changes:
+            # In a context of its own: otherwise the limits of the first client would apply, and it could fail for all.
+            self._changes[number] = asyncio.create_task(self._next(instrument), context=Context())
+            self._changes[number].add_done_callback(lambda change: self._answered(number, change))
+        return await asyncio.shield(self._changes[number])
+
+    def _answered(self, number: int, change: asyncio.Task[tuple[pb.InstrumentStatusResponse, Mark]]) -> None:
+        del self._changes[number], self._heard[number]
+        if not change.cancelled():
+            change.exception()  # otherwise asyncio complains if all clients have gone
+
+    async def _next(self, instrument: Instrument) -> tuple[pb.InstrumentStatusResponse, Mark]:
+        for _ in range(round(QUIET_S / _LOOK_S)):
+            await asyncio.sleep(_LOOK_S)
+            if self._heard[instrument.number] != {self._mark(instrument)}:
+                break
+        return await self.now(instrument)
+
+    def _mark(self, instrument: Instrument) -> Mark:
+        """Outside of continuous trading, each order may change the status."""
+        engine, exchange, number = engine_of(self._node), recorded_exchange_of(self._node), instrument.number
+        rules = tuple(engine.rule(number, rule) for rule in Rule if rule not in (Rule.TOP_BID, Rule.TOP_ASK))
+        is_continuous = engine.rule(number, Rule.PHASE) == Phase.CONTINUOUS
+        trading = engine.day_statistics(number).volume if is_continuous else engine.book_sequence(number)
+        # A phase may have begun and ended between two looks.
+        return (*rules, trading, 0 if exchange is None else exchange.phases.newest(instrument.symbol))
+
+
+def with_phase_changes(
+    status: pb.InstrumentStatusResponse, phases: PhaseChanges, after: int
+) -> Iterator[pb.InstrumentStatusResponse]:
+    """Copies of ``status`` for a client that knows the changes up to ``after``: one for a gap, one with the changes."""
+    symbol = status.instrument.symbol
+    known_after = phases.known_after(symbol, status.index)
+    # Clients of an instrument share a status, which may be older than the first one of this client.
+    told = pb.InstrumentStatusResponse(sequence=max(after, status.index))
+    told.MergeFrom(status)
+    for index, time, phase in phases.between(symbol, max(after, known_after), status.index):
+        told.phase_changes.add(phase=cast("pb.Phase", phase), index=index, exchange_time=time)
+    if after < known_after:
+        gap = pb.InstrumentStatusResponse(sequence=known_after, gap=True)
+        gap.MergeFrom(status)
+        yield gap
+    yield told
+
+
+def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instrument:
+    """The definition of an instrument."""
+    return pb.Instrument(
+        instrument=instrument.number,
+        symbol=instrument.symbol,
+        tick_size=format_price(instrument, 1),
+        lot_size=format_quantity(instrument, 1),
+        delisted=engine.is_delisted(instrument.number),
+    )
+
+
+def _status(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentStatusResponse:
+    number, last = instrument.number, engine.last_price(instrument.number)
+    status = pb.InstrumentStatusResponse(
+        rules=wire_rules(engine, instrument),
+        phase_ends=engine.rule(number, Rule.DUE),
+        last_price=format_price(instrument, last) if last else "",
+        exchange_time=engine.time,
+        instrument=wire_instrument(engine, instrument),
+    )
+    day = engine.day_statistics(number)
+    if day.volume:
+        status.open, status.high, status.low = (format_price(instrument, p) for p in (day.open, day.high, day.low))
+        status.volume = format_quantity(instrument, day.volume)
+    if engine.rule(number, Rule.PHASE) != Phase.CONTINUOUS:
+        result = engine.auction_result(number)
+        if result.price:
+            status.auction_price = format_price(instrument, result.price)
+            status.auction_quantity = format_quantity(instrument, result.quantity)
+            status.surplus = format_quantity(instrument, result.surplus)
+            status.surplus_side = cast("pb.Side", result.surplus_side)
+    return status

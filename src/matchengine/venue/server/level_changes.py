@@ -1,0 +1,92 @@
+"""A book by price as messages: all levels, or those that have changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from matchengine.exchange.checksum import LEVELS, book_checksum
+from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.kernel.changed_prices import changed_prices
+from matchengine.exchange.queries import Level
+from matchengine.exchange.types import Side
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.book_changes import BookChanges, Reading
+from matchengine.venue.server.market_data import add_levels
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.venue.feeds.feed import Feed, Span
+
+#: Changes of more bytes are not read, because the whole book costs less.
+_MOST_BYTES: Final = 1024 * 1024
+#: So many changed levels are never too many to be sent one by one.
+_FEW: Final = 100
+_LEVELS_PER_SLICE: Final = 1000
+
+#: Bids and asks.
+BothSides: TypeAlias = tuple[list[Level], list[Level]]
+
+
+class LevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
+    """See :class:`BookChanges`."""
+
+    def _best(self, engine: MatchingEngine, number: int, most: int) -> BothSides:
+        return engine.depth(number, most)
+
+    def _size(self, content: BothSides) -> int:
+        return sum(map(len, content))
+
+    def _change(
+        self, engine: MatchingEngine, instrument: Instrument, feed: Feed, sequence: int
+    ) -> Reading[BothSides] | None:
+        spans = feed.since(sequence, _MOST_BYTES)
+        if spans is None or sum(span.size for span in spans) > _MOST_BYTES:
+            return None
+        if spans and (spans[0].previous, spans[-1].sequence) != (sequence, feed.sequence):
+            return None
+        bids, asks = _changed_prices(spans)
+        count = len(bids) + len(asks)
+        # Most levels of a busy book come and go: soon more of them have changed than it has.
+        if count > _FEW and self._size(engine.depth(instrument.number, count)) < count:
+            return None
+        return self._read(engine, instrument, _levels_at(engine, instrument.number, bids, asks))
+
+    def _checksum(self, engine: MatchingEngine, instrument: Instrument) -> int:
+        bids, asks = engine.depth(instrument.number, LEVELS)
+        return book_checksum(_texts(instrument, asks), _texts(instrument, bids))
+
+    def _slices(self, content: BothSides) -> Iterator[BothSides]:
+        bids, asks = content
+        for start in range(0, max(len(bids), len(asks), 1), _LEVELS_PER_SLICE):
+            end = start + _LEVELS_PER_SLICE
+            yield bids[start:end], asks[start:end]
+
+    def _message(self, instrument: Instrument, part: BothSides, *, whole: bool) -> pb.BookResponse:
+        response = pb.BookResponse()
+        add_levels(response, instrument, *part)
+        return response
+
+
+def _changed_prices(spans: list[Span]) -> tuple[set[int], set[int]]:
+    """The prices of the bids and of the asks that occur in the spans."""
+    bids, asks = set[int](), set[int]()
+    for span in spans:
+        for chunk in span.records:
+            more_bids, more_asks = changed_prices(chunk)
+            bids.update(more_bids)
+            asks.update(more_asks)
+    return bids, asks
+
+
+def _levels_at(engine: MatchingEngine, number: int, bids: set[int], asks: set[int]) -> BothSides:
+    """The present state of the levels at these prices."""
+    return (
+        [(price, *engine.price_level(number, Side.BUY, price)) for price in sorted(bids, reverse=True)],
+        [(price, *engine.price_level(number, Side.SELL, price)) for price in sorted(asks)],
+    )
+
+
+def _texts(instrument: Instrument, levels: list[Level]) -> Iterator[tuple[str, str]]:
+    return ((format_price(instrument, price), format_quantity(instrument, quantity)) for price, quantity, _ in levels)

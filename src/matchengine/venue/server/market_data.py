@@ -1,0 +1,263 @@
+"""The MarketData service: linearizable reads of the books, from any node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Final
+
+import grpc
+
+from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
+from matchengine.exchange.layout import MAX_SYMBOL_BYTES
+from matchengine.exchange.types import MAX_INT64, Reason
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
+from matchengine.replication.server.checks import require_at_most
+from matchengine.replication.server.errors import unary
+from matchengine.replication.server.pauses import Turns, paced
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
+from matchengine.venue.feeds.finished_orders import last_report
+from matchengine.venue.server.accounts import wire_account
+from matchengine.venue.server.gateway_sessions import wire_sessions
+from matchengine.venue.server.grants import require_account, require_order, wire_grants
+from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
+from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+from matchengine.venue.server.open_orders import wire_order
+from matchengine.venue.server.translation import Translator
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import Level, OpenOrder
+    from matchengine.replication.host.raft_node import RaftNode
+
+SERVICE: Final = "matchengine.v1.MarketData"
+MAX_LEVELS: Final = 1000
+MAX_ORDERS: Final = 1000
+#: A book with so many levels is written in less than half a millisecond.
+_FEW_LEVELS: Final = 100
+#: The engine also counts why accepted orders have ended.  These reasons are not rejects.
+_ENDINGS: Final = frozenset((*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND))
+
+
+class MarketDataService(MarketDataServicer):
+    """See ``proto/matchengine/v1/exchange.proto``."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._statuses = InstrumentStatuses(node)
+        #: For long answers, which take up to 20 ms to write.
+        self._turns = Turns()
+        #: Held while the history is searched for an order, which takes up to 0.2 s with pauses for other work.  Many
+        #: searches at a time would leave it none.
+        self._searching = asyncio.Lock()
+
+    @unary
+    async def Depth(self, request: pb.DepthRequest) -> pb.DepthResponse:
+        """Both sides of a book, best price first."""
+        require_at_most("levels", request.levels, MAX_LEVELS, "levels")
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        instrument = find_instrument(engine, request.symbol)
+        bids, asks = engine.depth(instrument.number, request.levels or MAX_LEVELS)
+        response = pb.DepthResponse(
+            index=index, exchange_time=engine.time, sequence=engine.book_sequence(instrument.number)
+        )
+        if len(bids) + len(asks) <= _FEW_LEVELS:
+            add_levels(response, instrument, bids, asks)
+        else:
+            async with self._turns.next():
+                add_levels(response, instrument, bids, asks)
+        return response
+
+    @unary
+    async def Order(self, request: pb.OrderRequest) -> pb.OrderResponse:
+        """An order, also by a client id that it had before."""
+        if request.text_id and not request.cl_ord_id:
+            request.cl_ord_id = number_of(request.text_id)
+        if bool(request.order_id) is bool(request.cl_ord_id):
+            raise InvalidArgumentError(
+                f"order_id: {request.order_id}, with cl_ord_id {request.cl_ord_id}; exactly one of the two is above 0"
+            )
+        return await self._order(request)
+
+    async def _order(self, request: pb.OrderRequest) -> pb.OrderResponse:
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        if request.order_id:
+            order = engine.order_by_id(request.order_id)
+        else:
+            require_account(self._node, request.account, request.trader)
+            order = engine.order(request.account, request.cl_ord_id)
+        if order is not None:
+            require_order(self._node, order.order_id, order.account, request.trader)
+            return wire_order(engine, order, index)
+        return await self._ended(request, engine, index)
+
+    async def _ended(self, request: pb.OrderRequest, engine: MatchingEngine, index: int) -> pb.OrderResponse:
+        """An order that is not open any more, as far as the history has it."""
+        exchange = recorded_exchange_of(self._node)
+        if exchange is None:
+            return pb.OrderResponse(index=index)
+        history = exchange.history
+        # Only batches that lead to the state just read count.  In those from before a restore, and in those that come
+        # while this search waits for its turn, the order may be open.
+        history.forget_if_outdated()
+        end = history.end
+        async with self._searching:
+            last = await paced(last_report(history, request.order_id, request.account, request.cl_ord_id, end))
+        if last is None:
+            return pb.OrderResponse(index=index, known_since=history.since)
+        report = Translator(self._node).report(last)
+        require_order(self._node, report.order_id, report.account, request.trader)
+        if request.cl_ord_id not in (0, report.cl_ord_id):
+            # The order has got another name, which a client that repeats a command must not take for unknown.
+            return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
+        return pb.OrderResponse(
+            order_id=report.order_id,
+            account=report.account,
+            cl_ord_id=report.cl_ord_id,
+            symbol=report.symbol,
+            side=report.side,
+            price=report.price,
+            leaves_qty=report.leaves_qty,
+            cum_qty=report.cum_qty,
+            index=index,
+            ord_status=report.ord_status,
+            reason=report.reason,
+            text_id=report.text_id,
+        )
+
+    @unary
+    async def OpenOrders(self, request: pb.OpenOrdersRequest) -> pb.OpenOrdersResponse:
+        """An account's open orders."""
+        await self._node.read_index()
+        require_account(self._node, request.account, request.trader)
+        engine = engine_of(self._node)
+
+        def look() -> tuple[list[OpenOrder], int]:
+            # No more than a page: the others would take most of the time, for every page again.
+            page = engine.open_orders(request.account, request.after_order_id, MAX_ORDERS + 1)
+            return page, engine.account_sequence(request.account)
+
+        index, (found, sequence) = await self._node.examine(look)
+        # The log has gone on meanwhile, perhaps with a revocation.
+        require_account(self._node, request.account, request.trader)
+        return pb.OpenOrdersResponse(
+            orders=[wire_order(engine, order, index) for order in found[:MAX_ORDERS]],
+            more=len(found) > MAX_ORDERS,
+            sequence=sequence,
+            index=index,
+        )
+
+    @unary
+    async def Quote(self, request: pb.QuoteRequest) -> pb.QuoteResponse:
+        """What a quantity would cost or bring now."""
+        if request.side not in (pb.SIDE_BUY, pb.SIDE_SELL):
+            raise InvalidArgumentError(f"side: {request.side} is neither {pb.SIDE_BUY} (buy) nor {pb.SIDE_SELL} (sell)")
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        instrument = find_instrument(engine, request.symbol)
+        quantity, reason = parse_quantity(instrument, request.quantity)
+        if reason:
+            raise InvalidArgumentError(f"quantity: {request.quantity[:MAX_TEXT]!r} breaks the rule {reason.name}")
+        quote = engine.short_quote(instrument.number, request.side, quantity)
+        if quote is None:
+            # The quantity spans many thousand levels.  Count them on a thread, while no entry is applied.
+            index, deep = await self._node.examine(lambda: engine.quote(instrument.number, request.side, quantity))
+            quote = deep
+        return pb.QuoteResponse(
+            amount=format_amount(instrument, quote.amount),
+            filled_quantity=format_quantity(instrument, quote.filled_quantity),
+            sufficient=quote.sufficient,
+            index=index,
+        )
+
+    @unary
+    async def Instruments(self, _request: pb.InstrumentsRequest) -> pb.InstrumentsResponse:
+        """All instruments, in order of their numbers."""
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        async with self._turns.next():
+            index = await self._node.wait_applied(index)
+            listed = [wire_instrument(engine, instrument) for instrument in engine.instruments]
+        return pb.InstrumentsResponse(instruments=listed, index=index)
+
+    @unary
+    async def InstrumentStatus(self, request: pb.InstrumentStatusRequest) -> pb.InstrumentStatusResponse:
+        """Phase, rules, and what an auction would do."""
+        await self._node.read_index()
+        status, _ = await self._statuses.now(find_instrument(engine_of(self._node), request.symbol))
+        return status
+
+    @unary
+    async def Account(self, request: pb.AccountRequest) -> pb.AccountResponse:
+        """Limits and positions."""
+        index = await self._node.read_index()
+        require_account(self._node, request.account, request.trader)
+        response = wire_account(engine_of(self._node), request.account)
+        response.index = index
+        return response
+
+    @unary
+    async def Grants(self, request: pb.GrantsRequest) -> pb.GrantsResponse:
+        """The accounts of one trader, or of all."""
+        index = await self._node.read_index()
+        return pb.GrantsResponse(traders=wire_grants(engine_of(self._node).grants, request.trader), index=index)
+
+    @unary
+    async def Totals(self, _request: pb.TotalsRequest) -> pb.TotalsResponse:
+        """The numbers of orders, trades and rejects so far."""
+        index = await self._node.read_index()
+        engine = engine_of(self._node)
+        _, orders, trades = engine.totals()
+        rejects = {reason.name: count for reason, count in engine.reasons().items() if reason not in _ENDINGS}
+        return pb.TotalsResponse(orders=orders, trades=trades, rejects=rejects, index=index)
+
+    @unary
+    async def GatewaySessions(self, _request: pb.GatewaySessionsRequest) -> pb.GatewaySessionsResponse:
+        """All sessions between gateways and their clients."""
+        index = await self._node.read_index()
+        sessions = engine_of(self._node).gateway_sessions.all()
+        return pb.GatewaySessionsResponse(sessions=wire_sessions(sessions.items()), index=index)
+
+
+def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:
+    """The instrument that had this symbol last, even if it was delisted; NotFoundError if there never was one."""
+    instrument = engine.find_instrument(symbol)
+    if instrument is None:
+        raise NotFoundError(f"symbol: {symbol[:MAX_SYMBOL_BYTES]!r} is not listed")
+    return instrument
+
+
+def find_instrument(engine: MatchingEngine, symbol: str) -> Instrument:
+    """The instrument with this symbol; NotFoundError if none is listed."""
+    instrument = find_definition(engine, symbol)
+    if engine.is_delisted(instrument.number):
+        raise NotFoundError(f"symbol: {symbol!r} was delisted")
+    return instrument
+
+
+def add_levels(
+    response: pb.DepthResponse | pb.BookResponse, instrument: Instrument, bids: Iterable[Level], asks: Iterable[Level]
+) -> None:
+    """Add levels with decimal strings to a response."""
+    # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
+    for levels, add in ((bids, response.bids.add), (asks, response.asks.add)):
+        for price, quantity, orders in levels:
+            add(
+                price=format_price(instrument, price),
+                quantity=format_quantity(instrument, quantity),
+                orders=orders,
+                price_ticks=price,
+                quantity_lots=min(quantity, MAX_INT64),
+            )
+
+
+def add_market_data(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve reads of the books; raises TypeError unless ``node.machine`` holds an exchange."""
+    engine_of(node)
+    add_MarketDataServicer_to_server(MarketDataService(node), server)
+    return (SERVICE,)

@@ -1,0 +1,323 @@
+"""The OrderEntry service: batches of orders, packed or typed, and new instruments.
+
+Packed batches are passed on without a look at their orders, so that the leader spends no time per order here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+
+import grpc
+import msgspec
+
+from matchengine.errors import NotLeaderError
+from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, REPORT
+from matchengine.exchange.types import Listing
+from matchengine.replication.ingress.contracts import PendingOutcome
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.ingress.request_stream import answer
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.slices import require_fits, slices
+from matchengine.replication.server.checks import check_numbering, require_positive
+from matchengine.replication.server.errors import unary
+from matchengine.replication.server.level_checks import require_level
+from matchengine.replication.server.sessions import sessions_of, wire_status
+from matchengine.replication.server.stream_handler import answer_stream
+from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
+from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey
+from matchengine.util.answers import Answer, behind, head, pieces, size_of, whole
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import machine_pb2
+from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
+from matchengine.venue.server.accounts import pack_limits
+from matchengine.venue.server.batches import check_orders, check_size
+from matchengine.venue.server.brief_answers import brief
+from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
+from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
+from matchengine.venue.server.grants import pack_request
+from matchengine.venue.server.instrument_rules import pack_rules
+from matchengine.venue.server.instruments import instrument_answer, pack_instrument
+from matchengine.venue.server.market_data import find_definition, find_instrument
+from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.server.order_endings import end_orders
+from matchengine.venue.server.order_entry_port import OrderEntryPort
+from matchengine.venue.server.order_rate import OrderRate
+from matchengine.venue.server.translation import REPORTS_AT_ONCE, Translator, require_reports
+from matchengine.venue.server.typed_values import refusal
+
+if TYPE_CHECKING:
+    from matchengine.replication.contracts.backend import Outcome
+    from matchengine.replication.host.raft_node import RaftNode
+
+SERVICE: Final = "matchengine.v1.OrderEntry"
+
+#: Typed reports in one response.  Each response costs node and client as much as the translation of 50 reports.
+REPORTS_PER_SLICE: Final = 1024
+
+_NewerRule: TypeAlias = Literal[
+    "price_steps", "anonymous", "top_order", "cancel_beyond_band", "static_band", "reference_price"
+]
+#: What rules are called in errors, and the machine level that they need.
+_NEWER_RULES: Final[dict[_NewerRule, tuple[str, int]]] = {
+    "price_steps": ("steps of prices", 3),
+    "anonymous": ("anonymous instruments", 3),
+    "top_order": ("the preference for top orders", 3),
+    "cancel_beyond_band": ("bands that cancel orders", 4),
+    "static_band": ("static bands", 6),
+    "reference_price": ("reference prices", 6),
+}
+
+_Definition: TypeAlias = pb.AddInstrumentRequest | pb.DelistInstrumentRequest
+_Setting: TypeAlias = pb.SetRulesRequest | pb.SetLimitsRequest | pb.SetGrantsRequest | pb.ChangeGatewaySessionsRequest
+
+
+class _Batches:
+    """See :class:`matchengine.replication.ingress.contracts.Commands`."""
+
+    def __init__(self, node: RaftNode, requests: SessionRequests, rate: OrderRate) -> None:
+        self._node = node
+        self._requests = requests
+        self._rate = rate
+        self._translator = Translator(node)
+        self._caught_up = _CaughtUp(node)
+
+    async def propose(self, request: pb.SubmitRequest) -> PendingOutcome:
+        check_numbering(request.session_id, request.sequence, request.acknowledged)
+        packed = request.packed
+        if not packed:
+            count = len(request.commands)
+            packed = await self._pack(request)
+        elif request.commands:
+            raise InvalidArgumentError("packed: given together with commands; a request has exactly one of the two")
+        else:
+            count = check_orders(packed)
+        delay_s = self._rate.take(request.session_id, count)
+        if delay_s > 0:
+            await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
+        key = await self._key(request.key) if request.HasField("key") else None
+        return await self._requests.propose(request, packed, key)
+
+    async def _key(self, key: pb.IdempotencyKey) -> IdempotencyKey:
+        if len(key.name) != KEY_BYTES:
+            raise InvalidArgumentError(f"key.name: {len(key.name)} bytes are not {KEY_BYTES}")
+        require_positive("key.made_time", key.made_time)
+        await self.caught_up()
+        return IdempotencyKey(key.name, key.made_time)
+
+    async def _pack(self, request: pb.SubmitRequest) -> bytes:
+        if not request.commands and not request.HasField("key"):
+            raise InvalidArgumentError("packed: empty, like commands; a request has exactly one of the two")
+        # First, because the objects for millions of empty commands would take hundreds of megabytes.
+        check_size("commands", BATCH_HEADER.size + len(request.commands) * COMMAND.size)
+        # A list, because each pass over a repeated field makes new objects for its messages.
+        commands = request.commands[:]
+        has_sessions = any(command.HasField("session") for command in commands)
+        if has_sessions:
+            require_gateway()
+            what, level = needed_level(command.session for command in commands if command.HasField("session"))
+            await require_level(self._node, what, machine=level)
+        await self.caught_up()
+        return self._translator.pack(commands, has_sessions=has_sessions, has_key=request.HasField("key"))
+
+    async def caught_up(self) -> None:
+        """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead."""
+        await self._caught_up.wait()
+
+    async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
+        reply = decode_answer(outcome.result)
+        if request.packed or reply.status is not SESSION_OK:
+            for data, position, more in slices(request, reply):
+                yield _response(request, reply, packed=data, position=position, more=more)
+            return
+        require_reports(request.sequence, reply.payload)
+        if request.brief:
+            reply = msgspec.structs.replace(reply, payload=await brief(reply.payload))
+        for data, position, more in slices(
+            request, reply, header=ANSWER_HEADER.size, unit=REPORT.size, size=REPORTS_PER_SLICE
+        ):
+            response = _response(request, reply, position=position, more=more)
+            await self._add_reports(response, data)
+            yield response
+
+    async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
+        reply = decode_answer(outcome.result)
+        if reply.status is not SESSION_OK:
+            return _response(request, reply)
+        require_fits(request.sequence, size_of(reply.payload), limit)
+        if request.packed:
+            response = _response(request, reply, packed=whole(reply.payload))
+        else:
+            require_reports(request.sequence, reply.payload)
+            response = _response(request, reply)
+            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER.size))
+        require_fits(request.sequence, response.ByteSize(), limit)
+        return response
+
+    async def _add_reports(self, response: pb.SubmitResponse, reports: Answer) -> None:
+        for data in pieces(reports, REPORTS_AT_ONCE * REPORT.size):
+            if response.reports:
+                await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
+            self._translator.add_reports(response, data)
+
+
+def _response(
+    request: pb.SubmitRequest, reply: SessionAnswer, *, packed: bytes = b"", position: int = 0, more: bool = False
+) -> pb.SubmitResponse:
+    response = pb.SubmitResponse(
+        sequence=request.sequence,
+        status=wire_status(reply.status),
+        index=reply.value,
+        place=reply.place,
+        packed=packed,
+        position=position,
+        more=more,
+    )
+    if reply.status is SESSION_OK:
+        response.exchange_time = ANSWER_HEADER.unpack(head(reply.payload, ANSWER_HEADER.size))[4]
+    return response
+
+
+class _CaughtUp:
+    """Whether this leader has applied all that was committed before it was elected.
+
+    Typed commands are translated by the local table of instruments, which a new leader may not have
+    whole yet.  One linearizable read per leadership is enough.
+    """
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._leadership = 0
+        self._known = -1
+        node.on_leadership(self._changed)
+
+    def _changed(self, _leading: bool) -> None:
+        self._leadership += 1
+
+    async def wait(self) -> None:
+        """Return once it has; raises NotLeaderError on a node that does not lead."""
+        if not self._node.is_leader:
+            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
+        while self._known != self._leadership:
+            leadership = self._leadership
+            await self._node.read_index()
+            self._known = leadership
+
+
+class OrderEntryService(OrderEntryServicer):
+    """See ``proto/matchengine/v1/exchange.proto``."""
+
+    def __init__(self, node: RaftNode, rate: OrderRate) -> None:
+        self._node = node
+        self._requests = SessionRequests(node, sessions_of(node))
+        self._batches = _Batches(node, self._requests, rate)
+
+    @unary
+    async def Submit(self, request: pb.SubmitRequest) -> pb.SubmitResponse:
+        """Execute one batch, once."""
+        return await answer(self._batches, request)
+
+    async def Stream(
+        self, _requests: object, context: grpc.aio.ServicerContext[pb.SubmitRequest, pb.SubmitResponse]
+    ) -> None:
+        """Execute batches in order, many under way."""
+        await answer_stream(self._batches, context)
+
+    @unary
+    async def AddInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
+        """List an instrument; refusals of the exchange are in ``reason``."""
+        check_numbering(request.session_id, request.sequence, request.acknowledged)
+        return await self._define(request, pack_instrument(request.symbol, request.tick_size, request.lot_size))
+
+    @unary
+    async def ChangeInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
+        """Give an instrument another tick and lot size."""
+        await self._prepare(request, "changes of instruments", machine=3)
+        listed = find_instrument(engine_of(self._node), request.symbol)
+        tick, lot = request.tick_size or format_price(listed, 1), request.lot_size or format_quantity(listed, 1)
+        return await self._define(request, pack_instrument(request.symbol, tick, lot, Listing.CHANGE))
+
+    @unary
+    async def DelistInstrument(self, request: pb.DelistInstrumentRequest) -> pb.AddInstrumentResponse:
+        """Accept nothing more in an instrument."""
+        await self._prepare(request, "the end of instruments", machine=3)
+        # A delisted one will do: a request that is repeated because its answer was lost has to get that answer.
+        find_definition(engine_of(self._node), request.symbol)
+        return await self._define(request, pack_instrument(request.symbol, "1", "1", Listing.DELIST))
+
+    async def _define(self, request: _Definition, packed: bytes) -> pb.AddInstrumentResponse:
+        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
+        response = pb.AddInstrumentResponse(sequence=request.sequence, status=wire_status(reply.status))
+        if reply.status is SESSION_OK:
+            response.instrument, response.reason = instrument_answer(request.sequence, whole(reply.payload))
+        return response
+
+    @unary
+    async def SetRules(self, request: pb.SetRulesRequest) -> pb.SetRulesResponse:
+        """Set rules of an instrument, and begin a phase."""
+        await self._prepare(request, "rules of instruments")
+        for field, (what, level) in _NEWER_RULES.items():
+            if request.rules.HasField(field):
+                await require_level(self._node, what, machine=level)
+        if request.cancel_orders:
+            await require_level(self._node, "cancelling the orders of an instrument", machine=3)
+        instrument = find_instrument(engine_of(self._node), request.symbol)
+        packed = pack_rules(instrument, request.rules, cancels_orders=request.cancel_orders)
+        status, reason = await self._set(request, packed)
+        return pb.SetRulesResponse(sequence=request.sequence, status=status, reason=reason)
+
+    @unary
+    async def SetLimits(self, request: pb.SetLimitsRequest) -> pb.SetLimitsResponse:
+        """Set limits of an account."""
+        await self._prepare(request, "limits of accounts")
+        instrument = find_instrument(engine_of(self._node), request.symbol) if request.symbol else None
+        status, reason = await self._set(request, pack_limits(request.account, instrument, request.limits))
+        return pb.SetLimitsResponse(sequence=request.sequence, status=status, reason=reason)
+
+    @unary
+    async def SetGrants(self, request: pb.SetGrantsRequest) -> pb.SetGrantsResponse:
+        """Grant accounts to a trader, or revoke them."""
+        await self._prepare(request, "grants of accounts")
+        status, reason = await self._set(request, pack_request(request))
+        return pb.SetGrantsResponse(sequence=request.sequence, status=status, reason=reason)
+
+    @unary
+    async def ChangeGatewaySessions(self, request: pb.ChangeGatewaySessionsRequest) -> pb.ChangeGatewaySessionsResponse:
+        """Claim sessions between gateways and their clients, and store their numbers."""
+        what, level = needed_level(change.session for change in request.changes)
+        await self._prepare(request, what, machine=level)
+        reply = decode_answer((await (await self._requests.propose(request, pack_changes(request)))).result)
+        response = pb.ChangeGatewaySessionsResponse(sequence=request.sequence, status=wire_status(reply.status))
+        if reply.status is SESSION_OK:
+            response.sessions.extend(answered_sessions(request, whole(reply.payload)))
+        return response
+
+    async def _prepare(self, request: _Setting | _Definition, what: str, *, machine: int = 2) -> None:
+        """Check what all settings have in common, and wait until this leader knows all instruments."""
+        check_numbering(request.session_id, request.sequence, request.acknowledged)
+        await require_level(self._node, what, machine=machine)
+        await self._batches.caught_up()
+
+    async def _set(self, request: _Setting, packed: bytes) -> tuple[machine_pb2.SessionStatus, str]:
+        """Propose settings; returns the session's status and the reason of a refusal."""
+        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
+        if reply.status is not SESSION_OK:
+            return wire_status(reply.status), ""
+        require_reports(request.sequence, reply.payload)
+        return wire_status(reply.status), refusal(head(reply.payload, ANSWER_HEADER.size + REPORT.size))
+
+
+def add_order_entry(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve orders, also in binary if the node has an address for it.
+
+    Raises TypeError unless ``node.machine`` holds an exchange.
+    """
+    engine_of(node)
+    rate = OrderRate(sessions_of(node), node.config.client_orders)
+    if node.config.order_entry:
+        node.add_endpoint(OrderEntryPort(node, node.config.order_entry, rate))
+    node.run_until_stopped(end_orders(node))
+    add_OrderEntryServicer_to_server(OrderEntryService(node, rate), server)
+    return (SERVICE,)

@@ -1,0 +1,108 @@
+"""The trades of an instrument as messages for one follower, packed or typed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from matchengine.exchange.layout import TRADE
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.followers import UPDATES_PER_SLICE, Followers
+from matchengine.venue.typed_records import add_trades, trade_rows
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.venue.feeds.feed import Feed
+    from matchengine.venue.feeds.trades import RecentTrades
+
+#: What is looked through without a pause; either takes a millisecond or two.
+_READ_BYTES: Final = 1024 * 1024
+_READ_SPANS: Final = 512
+#: So many reads of a feed share a message.  The trades of a single one would cost less than their message.
+_READS: Final = 24
+
+
+class TradeStream:
+    """Sends the trades of ``instrument``; they are packed if there is a ``description`` of it for the client."""
+
+    def __init__(
+        self,
+        followers: Followers,
+        recent: RecentTrades,
+        instrument: Instrument,
+        description: pb.Instrument | None,
+        send: Callable[[pb.TradesResponse], Awaitable[None]],
+    ) -> None:
+        self._followers = followers
+        self._recent = recent
+        self._instrument = instrument
+        self._description = description
+        self._send = send
+        self._share = followers.share if description is None else followers.trades_share
+        #: Packed trades that are not sent yet.
+        self._found = bytearray()
+
+    async def send_news(self, feed: Feed, sequence: int) -> int:
+        """Send what comes after a sequence, or some of it, or that there is a gap; returns the new sequence."""
+        if sequence < feed.start:
+            # The feed may move on while this is sent, and the client must hear of that as well.
+            gap = pb.TradesResponse(sequence=feed.start, gap=True)
+            await self._send(gap)
+            return gap.sequence
+        reached = sequence
+        for _ in range(_READS):
+            if not feed.start <= reached < feed.sequence:
+                break
+            reached, rest = self._read(feed, reached)
+            # One batch may have made a million trades.
+            while len(self._found) > self._slice_bytes:
+                await self._send_slice(sequence, more=True)
+                with self._share.working():
+                    self._fill(rest, self._slice_bytes)
+            if reached < feed.sequence:
+                await asyncio.sleep(0)
+        if reached > sequence:
+            await self._send_slice(reached, more=False)
+        return reached
+
+    def _read(self, feed: Feed, sequence: int) -> tuple[int, Iterator[bytes]]:
+        """Find trades until a slice is full; returns the sequence of the last span, and the rest of its trades.
+
+        A client that hangs so keeps only this span in memory.
+        """
+        rest: Iterator[bytes] = iter(())
+        most_bytes = self._slice_bytes
+        with self._share.working():
+            for span in feed.since(sequence, _READ_BYTES, _READ_SPANS) or ():
+                sequence, rest = span.sequence, self._recent.of(self._instrument.number, span)
+                self._fill(rest, most_bytes)
+                if len(self._found) > most_bytes:
+                    break
+        return sequence, rest
+
+    def _fill(self, trades: Iterator[bytes], most_bytes: int) -> None:
+        """Take pieces of ``trades`` until more than ``most_bytes`` are found, or there are none."""
+        while len(self._found) <= most_bytes and (piece := next(trades, None)) is not None:
+            self._found += piece
+
+    @property
+    def _slice_bytes(self) -> int:
+        return TRADE.size * (UPDATES_PER_SLICE if self._description is None else self._followers.packed_per_slice)
+
+    async def _send_slice(self, sequence: int, *, more: bool) -> None:
+        """Send the next slice, or without ``more`` all the rest, and wait until there is time for another one."""
+        with self._share.working():
+            size = self._slice_bytes if more else len(self._found)
+            packed = bytes(self._found[:size])
+            del self._found[:size]
+            response = pb.TradesResponse(sequence=sequence, more=more)
+            if self._description is None:
+                add_trades(response, trade_rows(packed, self._instrument))
+            elif packed:
+                response.packed = packed
+                response.instrument.CopyFrom(self._description)
+        if self._description is not None:
+            self._share.count_packed(len(packed))
+        await self._send(response)
+        await self._share.wait()

@@ -1,0 +1,370 @@
+"""Translates between typed messages with decimal strings and packed records of ticks and lots.
+
+A string that cannot be translated does not fail the call.  Its reason goes into the record's
+``invalid`` field, so the reject passes through the log and keeps its position among the answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from itertools import groupby
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
+from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
+from matchengine.exchange.gateway_sessions import pack_ordered_changes
+from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, pack_traders
+from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.layout import (
+    ANSWER_HEADER,
+    BATCH_HEADER,
+    COMMAND,
+    KIND_ORDERS,
+    KIND_SESSION_ORDERS,
+    KIND_TEXT_ORDERS,
+    REPORT,
+    TERMS,
+    VERSION,
+)
+from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, Reason, TimeInForce, Trail
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.util.answers import Answer, head
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.batches import check_size
+from matchengine.venue.server.gateway_sessions import ordered_changes
+from matchengine.venue.server.node_exchange import engine_of, level_of
+from matchengine.venue.typed_records import ReportNames, fill_in_report
+
+if TYPE_CHECKING:
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.feeds.feed import Span
+    from matchengine.venue.feeds.positions import AccountPositions
+
+#: FIX's numbers, but for DAY: 0 is the default of a message.
+_TIMES_IN_FORCE: Final = {
+    pb.TIME_IN_FORCE_AT_THE_OPENING: TimeInForce.AT_THE_OPENING,
+    pb.TIME_IN_FORCE_AT_THE_CLOSE: TimeInForce.AT_THE_CLOSE,
+    pb.TIME_IN_FORCE_GTC: TimeInForce.GTC,
+    pb.TIME_IN_FORCE_IOC: TimeInForce.IOC,
+    pb.TIME_IN_FORCE_FOK: TimeInForce.FOK,
+    pb.TIME_IN_FORCE_GTD: TimeInForce.GTD,
+    pb.TIME_IN_FORCE_DAY: TimeInForce.DAY,
+}
+
+#: For percentages with up to two decimals.
+_PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
+#: The engine rejects this kind of stop price with INVALID_STOP_PRICE, which a record cannot have in ``invalid``.
+_UNKNOWN_TRAIL: Final = 255
+#: Translating this many takes half a millisecond.  Between two such portions a node does other work.
+REPORTS_AT_ONCE: Final = 128
+
+
+class Translator:
+    """Translates by the instruments that the local engine knows."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+
+    def pack(self, commands: Sequence[pb.Command], *, has_sessions: bool = False, has_key: bool = False) -> bytes:
+        """One batch; raises InvalidArgumentError when it is too large for a log entry.
+
+        ``has_sessions`` says whether any of the commands changes the session of a gateway.  With ``has_key``, the
+        client of a gateway can ask for the answer itself, so the batch counts as one for traders even if none is named.
+        """
+        batch = _Batch(engine_of(self._node), level_of(self._node))
+        records = [_RECORDS[command.WhichOneof("command")](command, batch) for command in commands]
+        body, rest = b"".join(records), b"".join(batch.texts)
+        kind = KIND_TEXT_ORDERS if rest else KIND_ORDERS
+        if has_sessions:
+            changes = ordered_changes(commands, records)
+            kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
+        # Some commands consist of two records.
+        packed = BATCH_HEADER.pack(VERSION, kind, 0, len(body) // COMMAND.size) + body + rest
+        traders = [command.trader for command in commands]
+        if (has_key or any(traders)) and batch.level >= EVERY_ROUTE_LEVEL:
+            packed = pack_traders(_shares(traders, records), packed)
+        check_size("commands", len(packed))
+        return packed
+
+    def add_reports(self, response: pb.SubmitResponse, reports: bytes) -> None:
+        """Add packed reports, whole ones, to an answer."""
+        names = _names_in(engine_of(self._node))
+        # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
+        add = response.reports.add
+        for fields in REPORT.iter_unpack(reports):
+            fill_in_report(add(), fields, names)
+
+    def add_own_reports(
+        self, response: pb.ReportsResponse, reports: bytes, span: Span, positions: AccountPositions
+    ) -> None:
+        """Add the next packed reports of an account's feed, which are from ``span``; ``positions`` go behind them."""
+        engine = engine_of(self._node)
+        add, index, time, names = response.reports.add, span.index, span.time, _names_in(engine)
+        first = len(response.reports)
+        for fields in REPORT.iter_unpack(reports):
+            fill_in_report(add(index=index, exchange_time=time), fields, names)
+        for place, number, lots in positions.take_all(reports):
+            if (instrument := engine.instrument(number)) is not None:
+                response.reports[first + place].position = format_quantity(instrument, lots)
+
+    def add_positions(self, response: pb.ReportsResponse, positions: AccountPositions) -> None:
+        """Tell where a client of an account's feed stands, in a response without reports."""
+        response.sequence = positions.sequence
+        engine = engine_of(self._node)
+        for number, lots in positions.lots.items():
+            instrument = engine.instrument(number)
+            if instrument is not None:
+                response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
+
+    def report(self, report: bytes, positions: AccountPositions | None = None) -> pb.Report:
+        """One packed report, translated; ``positions`` are those before it, and go behind it."""
+        translated, fields, engine = pb.Report(), REPORT.unpack(report), engine_of(self._node)
+        fill_in_report(translated, fields, _names_in(engine))
+        if positions is not None:
+            _fill_in_position(translated, fields, engine, positions)
+        return translated
+
+
+def require_reports(sequence: int, answer: Answer) -> None:
+    """Raise InvalidArgumentError unless ``answer`` belongs to a batch of orders."""
+    if ANSWER_HEADER.unpack(head(answer, ANSWER_HEADER.size))[1] != KIND_ORDERS:
+        raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
+
+
+# --- commands ------------------------------------------------------------------------------
+
+#: The instrument, the first reason against a price or a quantity, and both in its units.
+_Amounts: TypeAlias = tuple[int, int, int, int]
+_NO_AMOUNT: Final = (0, Reason.NONE)
+#: As numbers: to look up a member of an enum takes as long as to read a field of an order.
+_NEW, _POST_ONLY, _SELF_TRADE = int(CommandType.NEW), int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
+
+
+class _Batch:
+    """What the commands of one batch have in common; ``texts`` collects the records of new client ids."""
+
+    def __init__(self, engine: MatchingEngine, level: int) -> None:
+        self.engine = engine
+        self.level = level
+        self.texts: list[bytes] = []
+
+    def amounts(self, symbol: str, price: str | None, quantity: str | None) -> _Amounts:
+        """``price`` or ``quantity`` is None where a command has none."""
+        instrument = self.engine.find_instrument(symbol)
+        if instrument is None:
+            return 0, Reason.UNKNOWN_INSTRUMENT, 0, 0
+        ticks, reason = _NO_AMOUNT if price is None else parse_price(instrument, price)
+        lots, reason = (0, reason) if reason or quantity is None else parse_quantity(instrument, quantity)
+        return instrument.number, reason, ticks, lots
+
+    def new_name(self, account: int, number: int, text: str) -> int:
+        """As :func:`order_name`, for an id that an order gets; the exchange has to learn it if it is a text."""
+        named = order_name(number, text, self.level)
+        if text and named >= FIRST_TEXT:
+            self.texts.append(pack_text(account, text))
+        return named
+
+
+def _shares(traders: Sequence[str], records: Sequence[bytes]) -> list[tuple[str, int]]:
+    """Each trader of neighbouring commands, with the number of their records."""
+    runs = groupby(zip(traders, records, strict=True), itemgetter(0))
+    return [(trader, sum(len(each) for _, each in run) // COMMAND.size) for trader, run in runs]
+
+
+def order_name(number: int, text: str, level: int) -> int:
+    """The number of an order's client id, which is given as a number or as a text; 0 if the text is not valid."""
+    if not text:
+        return number
+    named = number_of(text)
+    # Below its level the exchange would not learn the text.
+    return named if named < FIRST_TEXT or level > 1 else 0
+
+
+def _fault_of_optional_name(text: str, level: int) -> Reason:
+    """The reason against a text where the id may be omitted: the exchange would take its number, 0, for that."""
+    return Reason.INVALID_CL_ORD_ID if text and not order_name(0, text, level) else Reason.NONE
+
+
+def _has_terms(order: pb.NewOrder) -> bool:
+    prices = order.stop_price or order.trail or order.display_quantity or order.min_quantity
+    partner = order.partner or order.partner_text_id
+    return bool(prices or order.expire_time or partner or order.peg or order.peg_offset or order.floating)
+
+
+def _level_of_terms(order: pb.NewOrder) -> int:
+    """The machine level from which on an order can have its terms."""
+    if order.floating:
+        return 3
+    return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
+
+
+def _new_order(command: pb.Command, batch: _Batch) -> bytes:
+    # Each field is read once, because that makes a new object each time.
+    order, account = command.new_order, command.account
+    text, ord_type = order.price, order.ord_type
+    has_price = text or not (ord_type in (pb.ORD_TYPE_MARKET, pb.ORD_TYPE_STOP) or order.peg)
+    instrument, invalid, price, quantity = batch.amounts(order.symbol, text if has_price else None, order.quantity)
+    terms = b""
+    if _has_terms(order):
+        # Below their level the terms would be taken for a command, or not be seen.  The exchange rejects other new
+        # values itself.
+        is_known = batch.level >= _level_of_terms(order)
+        terms, invalid = (
+            _terms(order, batch.engine, batch.level, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
+        )
+    kind = _small(ord_type, 15) | _TIMES_IN_FORCE.get(order.time_in_force, 15) << 4
+    flags = _POST_ONLY * order.post_only | _small(order.self_trade, 7) * _SELF_TRADE
+    side, name = _small(order.side, 255), batch.new_name(account, order.cl_ord_id, order.text_id)
+    return terms + COMMAND.pack(_NEW, side, kind, flags, instrument, account, invalid, name, 0, price, quantity)
+
+
+def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
+    """The record before the order, and the first reason against order or terms."""
+    instrument = engine.find_instrument(order.symbol)
+    amounts, trail, offset = [0, 0, 0], int(Trail.PRICE), 0
+    if instrument is not None:
+        if order.peg_offset:
+            offset, reason = _peg_offset(instrument, order.peg_offset)
+            invalid = invalid or reason
+        if order.trail and order.stop_price:
+            trail = _UNKNOWN_TRAIL
+        elif order.trail:
+            trail, amounts[0], reason = _trail(instrument, order.trail)
+            invalid = invalid or reason
+        for place, text, parse in (
+            (0, order.stop_price, parse_price),
+            (1, order.display_quantity, parse_quantity),
+            (2, order.min_quantity, parse_quantity),
+        ):
+            if text:
+                amounts[place], reason = parse(instrument, text)
+                invalid = invalid or reason
+    partner = order_name(order.partner, order.partner_text_id, level)
+    invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
+    return TERMS.pack(CommandType.TERMS, trail, _peg(order), offset, *amounts, order.expire_time, partner), invalid
+
+
+def _peg(order: pb.NewOrder) -> int:
+    """The peg of the record; 255, which the engine rejects, for an unknown one."""
+    return order.peg + FLOATING * order.floating if 0 <= order.peg < FLOATING else 255
+
+
+def format_offset(instrument: Instrument, ticks: int) -> str:
+    """The decimal string of a peg's offset, which may be below 0; "" for 0."""
+    return "-" * (ticks < 0) + format_price(instrument, abs(ticks)) if ticks else ""
+
+
+def _peg_offset(instrument: Instrument, text: str) -> tuple[int, Reason]:
+    """The ticks between a pegged price and the order's, which may be below 0."""
+    ticks, reason = parse_price(instrument, text.removeprefix("-"))
+    if reason is Reason.PRICE_ZERO:
+        return 0, Reason.NONE
+    if ticks >= 2**31:
+        return 0, Reason.PRICE_OVERFLOW
+    return -ticks if text.startswith("-") else ticks, reason
+
+
+def _trail(instrument: Instrument, text: str) -> tuple[Trail, int, Reason]:
+    """The distance at which a stop price follows: "0.25", or "1.5%" of the price."""
+    if not text.endswith("%"):
+        return (Trail.TICKS, *parse_price(instrument, text))
+    return (Trail.PERCENT, *parse_price(_PERCENT, text[:-1]))
+
+
+def format_trail(instrument: Instrument, distance: int) -> str:
+    """The text of a distance in ticks, or below 0 in hundredths of a percent; "" for 0."""
+    if distance < 0:
+        return f"{format_price(_PERCENT, -distance)}%"
+    return format_price(instrument, distance) if distance else ""
+
+
+def _cancel_all(command: pb.Command, batch: _Batch) -> bytes:
+    request, number, invalid, level = command.cancel_all, 0, Reason.NONE, batch.level
+    if request.symbol:
+        instrument = batch.engine.find_instrument(request.symbol)
+        number, invalid = (0, Reason.UNKNOWN_INSTRUMENT) if instrument is None else (instrument.number, invalid)
+    timer = b""
+    if request.HasField("after"):
+        timer = TERMS.pack(CommandType.TERMS, 0, 0, 0, 0, 0, 0, request.after, 0) if level > 1 else b""
+        invalid = invalid if level > 1 else Reason.UNKNOWN_COMMAND
+    side = _small(request.side, 255)
+    return timer + COMMAND.pack(CommandType.CANCEL_ALL, side, 0, 0, number, command.account, invalid, 0, 0, 0, 0)
+
+
+def _cancel(command: pb.Command, batch: _Batch) -> bytes:
+    target = order_name(command.cancel.orig_cl_ord_id, command.cancel.orig_text_id, batch.level)
+    return COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 0, command.account, 0, 0, target, 0, 0)
+
+
+def _reduce(command: pb.Command, batch: _Batch) -> bytes:
+    instrument, invalid, price, quantity = batch.amounts(command.symbol, None, command.reduce.quantity)
+    target = order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, batch.level)
+    return COMMAND.pack(CommandType.REDUCE, 0, 0, 0, instrument, command.account, invalid, 0, target, price, quantity)
+
+
+def _replace(command: pb.Command, batch: _Batch) -> bytes:
+    change, level = command.replace, batch.level
+    keeps_price = bool(level) and not change.price
+    keeps_quantity = bool(level) and not change.quantity
+    instrument, invalid, price, quantity = batch.amounts(
+        command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
+    )
+    flags = (
+        OrderFlag.QUANTITY_IS_LEAVES * change.quantity_is_leaves
+        | OrderFlag.LOSE_PLACE * change.lose_place
+        | OrderFlag.KEEP_PRICE * keeps_price
+        | OrderFlag.KEEP_QUANTITY * keeps_quantity
+        | OrderFlag.POST_ONLY * change.post_only
+        | OrderFlag.SELF_TRADE * _small(change.self_trade, 7)
+    )
+    return COMMAND.pack(
+        CommandType.REPLACE,
+        0,
+        0,
+        flags,
+        instrument,
+        command.account,
+        invalid or _fault_of_optional_name(change.text_id, level),
+        batch.new_name(command.account, change.cl_ord_id, change.text_id),
+        order_name(change.orig_cl_ord_id, change.orig_text_id, level),
+        price,
+        quantity,
+    )
+
+
+def _nothing(command: pb.Command, _batch: _Batch) -> bytes:
+    """A command without content: the engine rejects type 0."""
+    return COMMAND.pack(0, 0, 0, 0, 0, command.account, 0, 0, 0, 0, 0)
+
+
+_RECORDS: Final[dict[str | None, Callable[[pb.Command, _Batch], bytes]]] = {
+    "new_order": _new_order,
+    "cancel": _cancel,
+    "reduce": _reduce,
+    "replace": _replace,
+    "cancel_all": _cancel_all,
+    None: _nothing,
+}
+
+
+def _small(value: int, limit: int) -> int:
+    """The value of an open protobuf enum, or 0 if the record's field cannot hold it; the engine rejects 0."""
+    return value if 0 <= value <= limit else 0
+
+
+# --- reports -------------------------------------------------------------------------------
+
+
+def _names_in(engine: MatchingEngine) -> ReportNames:
+    return ReportNames(engine.instrument, engine.client_ids.text)
+
+
+def _fill_in_position(
+    report: pb.Report, fields: tuple[int, ...], engine: MatchingEngine, positions: AccountPositions
+) -> None:
+    """Add the position behind a trade that was booked."""
+    position = positions.take(fields)
+    if position is not None and (instrument := engine.instrument(fields[5])) is not None:
+        report.position = format_quantity(instrument, position)

@@ -1,0 +1,94 @@
+"""Messages whose fields stand for numbers of the exchange, such as rules of an instrument and limits of an account."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from enum import IntEnum
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar
+
+from matchengine.exchange.decimals import (
+    MAX_TEXT,
+    format_amount,
+    format_price,
+    format_quantity,
+    parse_amount,
+    parse_price,
+    parse_quantity,
+)
+from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_RULES, REPORT, VERSION
+from matchengine.exchange.types import CommandType, ExecType, Reason
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.venue.typed_records import reason_name
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+
+N = TypeVar("N", bound=IntEnum)
+
+#: How a text becomes a number of ticks, lots or both, and a text again.
+Text: TypeAlias = "tuple[Callable[[Instrument, str], tuple[int, Reason]], Callable[[Instrument, int], str]]"
+
+PRICE: Final[Text] = (parse_price, format_price)
+QUANTITY: Final[Text] = (parse_quantity, format_quantity)
+AMOUNT: Final[Text] = (parse_amount, format_amount)
+
+
+class TypedValues(Generic[N]):
+    """Translates messages of one kind, whose fields have the numbers of ``numbers``.
+
+    ``texts`` says which of them are decimal strings.  The others are numbers already.
+    """
+
+    def __init__(self, message: Any, numbers: type[N], texts: Mapping[N, Text]) -> None:
+        self.fields: Final[dict[N, str]] = {numbers(field.number): field.name for field in message.DESCRIPTOR.fields}
+        self._numbers = numbers
+        self._texts = texts
+
+    def parse(self, message: Any, instrument: Instrument | None) -> dict[N, int]:
+        """The numbers of all given fields, in their order; an empty text is 0.
+
+        InvalidArgumentError for none, and for a text that is not valid.
+        """
+        found = {self._numbers(field.number): value for field, value in message.ListFields()}
+        if not found:
+            raise InvalidArgumentError("the request has no value; it needs at least one")
+        return {number: self._parse(number, value, instrument) for number, value in found.items()}
+
+    def _parse(self, number: N, value: Any, instrument: Instrument | None) -> int:
+        if number not in self._texts:
+            return int(value)
+        if instrument is None:
+            raise InvalidArgumentError(f"{self.fields[number]}: this needs the symbol of an instrument")
+        steps, reason = self._texts[number][0](instrument, value) if value else (0, Reason.NONE)
+        if reason:
+            raise InvalidArgumentError(f"{self.fields[number]}: {value[:MAX_TEXT]!r} breaks the rule {reason.name}")
+        return steps
+
+    def fill(self, message: Any, values: Mapping[N, int], instrument: Instrument | None) -> None:
+        """Set the fields of all ``values`` but 0."""
+        for number, value in values.items():
+            if value and number in self._texts and instrument is not None:
+                setattr(message, self.fields[number], self._texts[number][1](instrument, value))
+            elif value:
+                setattr(message, self.fields[number], value)
+
+
+def settings_batch(
+    kind: CommandType, instrument: int, account: int, values: Iterable[tuple[int, int, int]], last: bytes = b""
+) -> bytes:
+    """A batch that sets rules or limits, given as (number, value, quantity); the packed command ``last`` may follow.
+
+    Only steps of prices have a quantity.
+    """
+    place = (0, 0, instrument, account, 0, 0, 0)
+    records = b"".join(COMMAND.pack(kind, number, *place, value, quantity) for number, value, quantity in values) + last
+    return BATCH_HEADER.pack(VERSION, KIND_RULES, 0, len(records) // COMMAND.size) + records
+
+
+def refusal(answer: bytes) -> str:
+    """The reason for which the exchange refused a setting, or "".  Refusals come before all other reports."""
+    if len(answer) > ANSWER_HEADER.size:
+        exec_type, _, _, reason = REPORT.unpack_from(answer, ANSWER_HEADER.size)[:4]
+        if exec_type == ExecType.REJECTED:
+            return reason_name(reason)
+    return ""

@@ -1,0 +1,24 @@
+"""A Logon at the turn of a period, from a client whose clock differs."""
+
+from __future__ import annotations
+
+from datetime import time
+
+import pytest
+
+from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
+from matchengine.gateways.fix.schedule import SessionSchedule
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.times import parse_time
+
+BEFORE, AFTER = "20270105-16:59:59", "20270105-17:00:00"
+
+
+@pytest.mark.parametrize(("there", "here"), [(BEFORE, AFTER), (AFTER, BEFORE)])
+def test_both_sides_have_to_be_in_the_same_period(there, here):
+    settings = SessionSettings(1, schedule=SessionSchedule(time(17), time(17)))
+    (logon,) = Decoder().feed(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, there), (98, 0), (108, 30)])))
+    check_logon(logon, "X", settings, parse_time(there))
+    with pytest.raises(LogonRefusedError, match="is not in the present period"):
+        check_logon(logon, "X", settings, parse_time(here))

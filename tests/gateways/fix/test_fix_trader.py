@@ -1,0 +1,163 @@
+"""What a gateway stores about a session: never less than a next gateway needs, and never more than the client has."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine.gateways.fix import report_feed
+from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.fix_session import SECOND, FixSession
+from matchengine.gateways.fix.messages import DICTIONARY
+from matchengine.gateways.fix.session_log import SessionLostError
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.times import format_time
+from matchengine.gateways.fix.trader import FixTrader
+from matchengine.v1 import exchange_pb2 as pb
+
+START = 1_800_000_000 * SECOND
+REPORT = pb.Report(exec_type="D", ord_status="0", text_id="a", leaves_qty="1", cum_qty="0", exchange_time=START)
+
+
+class Log:
+    """Keeps one session; another gateway may take it."""
+
+    def __init__(self):
+        self.stored = pb.GatewaySession(name="X/ALICE", epoch=3, next_in=5, next_out=70, answered=4, reported=2)
+
+    async def store(self, session):
+        if session.epoch == self.stored.epoch:
+            self.stored = session
+        return session is self.stored
+
+
+@pytest.fixture
+def log():
+    return Log()
+
+
+@pytest.fixture
+def trader(log):
+    """ALICE has logged on with number 5, and has been asked for number 4."""
+    session = FixSession("X", "ALICE", DICTIONARY, next_in=5, next_out=70, answered=4)
+    trader = FixTrader(
+        session, None, SimpleNamespace(account=1, trader=""), None, log, log.stored, 3, lambda: None, SessionSettings(1)
+    )
+    asyncio.run(trader.store(reserves=True))
+    say(trader, "A", 5, (98, 0), (108, 30))
+    return trader
+
+
+def say(trader, kind, number, *fields):
+    header = [(49, "ALICE"), (56, "X"), (34, number), (52, format_time(START))]
+    (message,) = Decoder().feed(frame(kind, pack([*header, *fields])))
+    session = trader.session
+    return session.receive(message, START) if session.is_connected else session.log_on(message, START)
+
+
+def tell(trader, count):
+    asyncio.run(trader._feed._tell([REPORT] * count))
+
+
+def test_numbers_are_reserved_before_they_are_used(trader, log):
+    assert trader.may_send()
+    while trader.may_send():
+        assert trader.session.next_out <= log.stored.next_out
+        trader.session.send("0", [], START)
+    asyncio.run(trader.store())
+    assert trader.may_send()
+    say(trader, "5", 6)
+    asyncio.run(trader.store())
+    assert log.stored.next_out == trader.session.next_out
+
+
+def test_reports_count_as_read_when_the_client_has_said_so(trader, log):
+    tell(trader, 2)
+    told = Decoder().feed(bytes(trader.session.output))[-2:]
+    assert [(message.get(17), message.get(97)) for message in told] == [(f"0-3-{START}", "Y"), (f"0-4-{START}", "")]
+    trader.tick(START)
+    question = Decoder().feed(bytes(trader.session.output))[-1]
+    tell(trader, 1)
+    for answer, read in (("TEST", 2), (question.get(112), 4)):
+        say(trader, "0", trader.session.next_in, (112, answer))
+        trader.tick(START)
+        asyncio.run(trader.store())
+        assert (log.stored.reported, log.stored.answered) == (read, 4)
+
+
+def test_a_logout_does_not_say_what_the_client_has_read(trader, log):
+    """It may have been sent at the same time as that of the gateway, before the client has read anything."""
+    tell(trader, 1)
+    trader.tick(START)
+    trader.session.log_out("the gateway stops", START)
+    say(trader, "5", trader.session.next_in)
+    assert not trader.session.is_connected
+    trader.tick(START)
+    asyncio.run(trader.store())
+    assert log.stored.reported == 2
+
+
+def test_a_question_is_asked_anew_on_a_new_connection(trader):
+    tell(trader, 1)
+    for _ in range(2):
+        trader.session.output.clear()
+        trader.logged_on(None)
+        trader.tick(START)
+        trader.tick(START)
+        assert [message.type for message in Decoder().feed(bytes(trader.session.output))] == ["1"]
+
+
+@pytest.mark.parametrize(("recalled", "average"), [(4, "2"), (3, "0")])
+def test_an_average_price_is_known_unless_the_first_trades_are_too_old(trader, monkeypatch, recalled, average):
+    monkeypatch.setattr(report_feed, "_RECALLED", recalled)
+    fill = {"order_id": 1, "last_px": "2", "last_qty": "1", "ord_status": "1"}
+    trades = [pb.Report(sequence=n, cum_qty=str(n - 1), leaves_qty=str(6 - n), **fill) for n in range(2, 6)]
+
+    async def open_orders():
+        return [pb.OrderResponse(order_id=1, cum_qty="4")]
+
+    async def executions(first, limit, **_):
+        """A page may have fewer trades than its limit, although there are more."""
+        page = trades[first - 2 :][: min(limit, 2)]
+        return pb.ExecutionsResponse(reports=page, next=first + len(page), more=page[-1] is not trades[-1])
+
+    vars(trader._reader).update(open_orders=open_orders, executions=executions)
+    trader._feed.position = 5
+    asyncio.run(trader.recall())
+    assert trader._feed.orders.find(1).average == average
+
+
+def test_a_session_that_another_gateway_has_claimed_is_lost(trader, log):
+    log.stored = pb.GatewaySession(name="X/ALICE", epoch=4)
+    with pytest.raises(SessionLostError):
+        asyncio.run(trader.store())
+    assert log.stored.next_in == 0
+
+
+def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
+    """A node may take a long time to tell what a rejection has to wait for."""
+    sent = []
+
+    async def send(commands):
+        sent.extend(commands)
+        return [pb.Report(exec_type="9", reason="UNKNOWN_ORDER")] if commands[0].HasField("cancel") else []
+
+    async def last_report():
+        await asyncio.Event().wait()
+
+    async def run():
+        tasks = [asyncio.create_task(each) for each in (trader.trade(), trader.renew())]
+        for _ in range(20):
+            await asyncio.sleep(0)
+        for task in tasks:
+            task.cancel()
+
+    trader._exchange = SimpleNamespace(send=send)
+    vars(trader._reader).update(last_report=last_report)
+    # An order that the session knows is cancelled without a look at it.
+    trader._feed.orders.learn(pb.OrderResponse(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
+    trader.receive(say(trader, "F", 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(START))))
+    asyncio.run(run())
+    assert [command.session.next_in for command in sent] == [7, 7]

@@ -1,0 +1,120 @@
+"""A gateway as a process of its own, and a cluster behind it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import importlib.util
+import json
+import os
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+from urllib.parse import urlencode
+
+import pytest
+
+from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.web.keys import issue_key
+from matchengine.gateways.web.signatures import sign
+from matchengine.venue.client.exchange import ExchangeClient
+
+SOURCES = Path(__file__).resolve().parents[3] / "src"
+ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
+INSTRUMENTS = (("ACME", "0.01", "1"), ("BTCUSD", "0.5", "0.0001"))
+
+
+def require_package(name):
+    """Skip the test without a package, or fail where it has to be."""
+    if importlib.util.find_spec(name) is None:
+        reason = f"the package {name} is not installed: make web-clients installs it"
+        if os.environ.get("MATCHENGINE_REQUIRE_WEB_CLIENTS") == "1":
+            pytest.fail(reason)
+        pytest.skip(reason)
+
+
+def signed_request(method, path, key, **values):
+    """A function that makes the request for the gateway at an address."""
+    payload = urlencode({**values, "timestamp": time.time_ns() // 1_000_000})
+    rest = f"{path}?{payload}&signature={sign(key.secret, payload)}"
+    return lambda base: urllib.request.Request(base + rest, headers={"X-MBX-APIKEY": key.key}, method=method)
+
+
+class RunningGateway:
+    """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
+
+    def __init__(self, folder, addresses):
+        self.folder = folder
+        self.address = free_addresses(1)[0]
+        self.base = f"http://{self.address}"
+        self._addresses = addresses
+        self._process = None
+
+    def start(self):
+        options = ["--addresses", ",".join(self._addresses), "--listen", self.address, "--keys", self.folder / "keys"]
+        command = [sys.executable, "-m", "matchengine.cli.main", "web", *map(str, options)]
+        with (self.folder / "web.log").open("ab") as log:
+            self._process = subprocess.Popen(command, env=ENVIRONMENT, stderr=log)
+
+    def stop(self):
+        self._process.terminate()
+        return self._process.wait(60)
+
+    def kill(self):
+        self._process.kill()
+        self._process.wait()
+
+    def key(self, account):
+        return issue_key(self.folder / "keys", account)
+
+    def get(self, path):
+        """The answer to a request without a signature; None if the gateway is not there."""
+        return self.request(urllib.request.Request(self.base + path))
+
+    def signed(self, method, path, key, **values):
+        """The answer to a signed request."""
+        return self.request(signed_request(method, path, key, **values)(self.base))
+
+    def request(self, request):
+        try:
+            with urllib.request.urlopen(request, timeout=30) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            text = error.read()
+            return json.loads(text) if text.startswith(b"{") else error.code
+        except OSError:
+            return None
+
+    async def answers(self):
+        return await asyncio.to_thread(self.get, "/api/v3/ping") is not None
+
+
+@contextlib.asynccontextmanager
+async def running_market(folder, nodes=3):
+    """Some nodes with two instruments, and a gateway."""
+    cluster = LocalCluster(nodes, folder)
+    gateway = RunningGateway(folder, cluster.addresses)
+    gateway.start()
+    try:
+        await cluster.start()
+        async with ExchangeClient(cluster.addresses) as client:
+            for instrument in INSTRUMENTS:
+                await client.add_instrument(*instrument)
+                await client.set_rules(instrument[0], positions=True)
+        await cluster.until("the gateway answers", gateway.answers)
+        yield cluster, gateway
+    finally:
+        gateway.kill()
+        await cluster.stop()
+
+
+async def kill_leader(cluster):
+    """Kill the node that leads; returns it."""
+    found = [status for status in await cluster.statuses() if status and status.role == "leader"]
+    victim = cluster.node_at(max(found, key=lambda status: status.term).address)
+    victim.kill()
+    return victim

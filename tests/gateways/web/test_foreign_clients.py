@@ -1,0 +1,68 @@
+"""Packages that many bots use trade through the death of the leader, and find what they expect of Binance."""
+
+import asyncio
+import sys
+from pathlib import Path
+
+import pytest
+from running_gateway import ENVIRONMENT, kill_leader, require_package, running_market
+from tests.docs.page_blocks import run_by
+
+from matchengine.venue.client.exchange import SELL, ExchangeClient
+
+pytestmark = pytest.mark.integration
+
+DAYS = {"ccxt_day.py": 7, "binance_day.py": 8}
+PATIENCE_S = 240
+
+
+async def begin(script, gateway, account):
+    key = gateway.key(account)
+    return await asyncio.create_subprocess_exec(
+        sys.executable,
+        Path(__file__).with_name(script),
+        gateway.base,
+        key.key,
+        key.secret,
+        env=ENVIRONMENT,
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
+
+
+async def buy_as_the_page_shows(cluster, gateway):
+    """Each program of docs/web.md prints its fill."""
+    async with ExchangeClient(cluster.addresses, account=9) as seller:
+        await seller.new_order("ACME", SELL, "100", "100.05", cl_ord_id=1)
+    for account, block in enumerate(run_by(__file__, "docs/web.md"), 1):
+        key = gateway.key(account)
+        program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
+        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
+        printed, _ = await process.communicate()
+        assert printed.count(b"'price': '100.05', 'qty': '10'") == 1, printed
+
+
+async def trade(folder):
+    async with running_market(folder) as (cluster, gateway), asyncio.timeout(PATIENCE_S):
+        days = [await begin(script, gateway, account) for script, account in DAYS.items()]
+        calls = [await day.stdout.readline() for day in days]
+        if calls == [b"kill the leader\n"] * len(days):
+            victim = await kill_leader(cluster)
+        ends = await asyncio.gather(*(day.communicate(b"\n") for day in days))
+        assert [day.returncode for day in days] == [0] * len(days), "\n".join(errors.decode() for _, errors in ends)
+        await buy_as_the_page_shows(cluster, gateway)
+
+        victim.start()
+        await cluster.caught_up(victim)
+        assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
+        assert gateway.stop() == 0
+        log = (folder / "web.log").read_text()
+        assert "Traceback" not in log
+        assert "signature" not in log
+
+
+def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
+    require_package("ccxt")
+    require_package("binance")
+    asyncio.run(trade(tmp_path))

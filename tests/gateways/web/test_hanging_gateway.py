@@ -1,0 +1,97 @@
+"""What a node still sends to a gateway that reads no more, and how often a gateway asks the nodes for its pages."""
+
+import asyncio
+import itertools
+from contextlib import aclosing
+from types import SimpleNamespace
+
+import grpc
+
+from matchengine.gateways.web import cluster_watch
+from matchengine.gateways.web.gateway import Settings, WebGateway
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.member_status import ClusterStatus
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import exchange_pb2_grpc as services
+from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
+
+RESPONSE = pb.TradesResponse(trades=[pb.Trade(price="1" * 32_000)])
+
+
+class EndlessTrades(services.FeedsServicer, services.MarketDataServicer):
+    """A node that sends as much as it may."""
+
+    sent_bytes = 0
+
+    async def Trades(self, _request, context):
+        for _ in range(1000):
+            await context.write(RESPONSE)
+            self.sent_bytes += RESPONSE.ByteSize()
+
+    async def Depth(self, _request, _context):
+        return pb.DepthResponse()
+
+
+def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
+    async def use():
+        node, server = EndlessTrades(), grpc.aio.server()
+        services.add_FeedsServicer_to_server(node, server)
+        services.add_MarketDataServicer_to_server(node, server)
+        gateway = WebGateway(Settings([f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"], None))
+        await server.start()
+        try:
+            async with aclosing(gateway.reader.trade_batches("ACME")) as batches:
+                # By itself gRPC widens the window of a reader that is quick.
+                for _ in range(100):
+                    await anext(batches)
+                # The node can send a response in each round trip.
+                for _ in range(50):
+                    await gateway.reader.depth("ACME")
+                assert node.sent_bytes - 100 * RESPONSE.ByteSize() <= 2 * GATEWAY_UNREAD_BYTES
+        finally:
+            await gateway.close()
+            await server.stop(None)
+
+    asyncio.run(use())
+
+
+def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(monkeypatch):
+    looks = itertools.count()
+
+    async def look(*_arguments, **_options):
+        next(looks)
+        return ClusterStatus()
+
+    async def use():
+        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
+        for _ in range(2):
+            first, second = asyncio.Queue(), asyncio.Queue()
+            for page in (first, second):
+                watch.subscribe(page.put_nowait)
+            assert await first.get() is await second.get()
+            for page in (first, second):
+                watch.unsubscribe(page.put_nowait)
+            await asyncio.wait_for(watch._watching, 30)
+        assert next(looks) == 2
+
+    monkeypatch.setattr(cluster_watch, "look", look)
+    monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0)
+    asyncio.run(use())
+
+
+def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
+    indexes, patiences_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
+
+    async def look(_admin, _addresses, patience_s, **_options):
+        patiences_s.append(patience_s)
+        return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
+
+    async def use():
+        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
+        watch._totals_of = lambda _leader: asyncio.sleep(0)
+        for _ in range(6):
+            await watch._ask(with_hashes=True)
+
+    monkeypatch.setattr(cluster_watch, "look", look)
+    asyncio.run(use())
+    assert patiences_s == [1, 1, 1, 0, 0, 1]

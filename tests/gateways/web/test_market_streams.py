@@ -1,0 +1,119 @@
+"""Subscriptions to market streams."""
+
+import asyncio
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+from test_connection import Socket, answers_to
+from test_market_feeds import turns
+
+from matchengine.errors import NoLeaderError
+from matchengine.gateways.web.gateway import Settings, WebGateway
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.market_streams import MarketStreams
+from matchengine.gateways.web.shared_feed import SharedFeed
+from matchengine.v1 import exchange_pb2 as pb
+
+
+class Feed(SharedFeed):
+    """Is current, unless the cluster has no leader."""
+
+    has_leader = True
+
+    async def follow(self):
+        pass
+
+    async def newest(self):
+        if not self.has_leader:
+            raise NoLeaderError("no node answers")
+        return 0
+
+
+class Feeds(dict):
+    """Makes a feed for each market."""
+
+    def get(self, symbol):
+        return self.setdefault(symbol, Feed())
+
+
+def gateway_of(*symbols):
+    """A gateway with these markets."""
+    gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys"))))
+    gateway.trades, gateway.books = Feeds(), Feeds()
+    listed = pb.InstrumentsResponse(instruments=[pb.Instrument(symbol=symbol) for symbol in symbols])
+
+    async def instruments():
+        return listed
+
+    gateway.reader = SimpleNamespace(instruments=instruments)
+    return gateway
+
+
+def streams_of(gateway, *names, is_combined=False):
+    return MarketStreams(Socket(room=99), gateway, names, is_combined=is_combined)
+
+
+async def ask(client, method, *names):
+    await client.received(json.dumps({"id": 1, "method": method, "params": names}))
+
+
+def test_two_names_of_a_stream_end_one_by_one():
+    async def use():
+        gateway = gateway_of("ACME")
+        client = streams_of(gateway)
+        await ask(client, "SUBSCRIBE", "acme@depth", "acme@depth@100ms")
+        await ask(client, "UNSUBSCRIBE", "acme@depth")
+        answers_to(client)
+        gateway.books["ACME"].publish("depth", dict, u=1)
+        assert answers_to(client) == [{"u": 1}]
+
+    asyncio.run(use())
+
+
+def test_a_wrong_name_keeps_no_other_stream_away():
+    async def use():
+        client = streams_of(gateway_of("ACME"), "gone@trade", "acme@trade")
+        client._socket.gone.set()
+        await client._receive()
+        assert (list(client._subscriptions), answers_to(client)[0]["error"]["code"]) == (["acme@trade"], -1121)
+
+    asyncio.run(use())
+
+
+def test_a_client_whose_streams_cannot_begin_has_to_connect_again(monkeypatch):
+    monkeypatch.setattr(Feed, "has_leader", False)
+
+    async def use():
+        client = streams_of(gateway_of("ACME"), "acme@trade")
+        await asyncio.wait_for(client.serve(), 10)
+        assert client._socket.closed == (1013, "the cluster does not answer")
+
+    asyncio.run(use())
+
+
+def test_symbols_may_differ_in_the_case_only():
+    async def use():
+        gateway = gateway_of("acme", "ACME", "BTCUSD")
+        found = [(await gateway.market_of_stream(name)).symbol for name in ("acme", "ACME", "btcusd")]
+        assert found == ["acme", "ACME", "BTCUSD"]
+
+    asyncio.run(use())
+
+
+def test_clients_share_frames_and_get_one_write_for_many_events():
+    async def use():
+        gateway = gateway_of("ACME")
+        clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
+        for client in clients:
+            await ask(client, "SUBSCRIBE", "acme@trade")
+            answers_to(client)
+        gateway.trades["ACME"].publish_all("trade", [1, 2])
+        gateway.trades["ACME"].publish("trade", int, 3)
+        await turns()
+        (first,), (second,), _ = (client._socket.sent for client in clients)
+        assert first[0] is second[0]
+        assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
+        assert answers_to(clients[2]) == [1, 2, 3]
+
+    asyncio.run(use())

@@ -1,0 +1,79 @@
+"""The session for orders while the cluster has no leader, and what callers are told of it."""
+
+import asyncio
+from math import inf
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine.gateways.web import order_session
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.order_methods import cancel_all
+from matchengine.gateways.web.order_session import OrderSession
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import KeyedBatch
+
+
+class Client:
+    """Opens when there is a leader, and gets no answers."""
+
+    has_leader = asyncio.Event()
+    sent = 0
+    session = SimpleNamespace(driver=SimpleNamespace(is_over=False))
+
+    def __init__(self, *_addresses, **_options):
+        pass
+
+    async def __aenter__(self):
+        await self.has_leader.wait()
+        return self
+
+    async def apply(self, _commands):
+        Client.sent += 1
+        await asyncio.Event().wait()
+
+
+def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
+    monkeypatch.setattr(order_session, "ExchangeClient", Client)
+    monkeypatch.setattr(order_session, "TIMEOUT_S", 0)
+
+    async def use():
+        session = OrderSession(["a:1"], "", ClusterIdentity())
+        batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
+
+        async def codes():
+            sending = (session.send(batch, inf) for _ in range(3))
+            async with asyncio.timeout(10):
+                return [error.code for error in await asyncio.gather(*sending, return_exceptions=True)]
+
+        assert (await codes(), Client.sent) == ([-1001] * 3, 0), "also those that waited for the first one"
+        Client.has_leader.set()
+        assert (await codes(), Client.sent) == ([-1007] * 3, 3)
+        with pytest.raises(ApiError, match="unable to process"):
+            await session.send(batch, asyncio.get_running_loop().time() - 1)
+        assert Client.sent == 3, "its caller has given up while something else was awaited"
+
+    asyncio.run(use())
+
+
+@pytest.mark.parametrize(
+    ("reports", "code"),
+    [([pb.Report(exec_type="9", reason="ACCOUNT_NOT_GRANTED")], -2015), ([pb.Report(exec_type="r")], -2011)],
+)
+def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
+    async def open_orders(_symbol, **_options):
+        return []
+
+    async def send(_batch, _deadline_s):
+        return pb.SubmitResponse(reports=reports)
+
+    gateway = SimpleNamespace(
+        feed_of=lambda _call: SimpleNamespace(open_orders=open_orders),
+        orders=SimpleNamespace(send=send),
+    )
+    with pytest.raises(ApiError) as caught:
+        asyncio.run(cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7)))
+    assert caught.value.code == code

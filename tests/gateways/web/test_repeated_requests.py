@@ -1,0 +1,246 @@
+"""A signed request that comes again, byte for byte, takes effect once and gets its first answer."""
+
+import asyncio
+import json
+import shutil
+import time
+from contextlib import asynccontextmanager
+from functools import partial
+
+import pytest
+from running_gateway import RunningGateway, kill_leader, running_market, signed_request
+from websockets.asyncio.client import connect
+
+from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import ChildProcess, node_command
+from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.server import listen, serving
+from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.venue.client.exchange import SELL, ExchangeClient
+
+pytestmark = pytest.mark.integration
+
+MARKET = {"symbol": "ACME", "side": "BUY", "type": "MARKET", "quantity": "3"}
+LIMIT = {**MARKET, "type": "LIMIT", "timeInForce": "GTC", "price": "90.00"}
+PAIR = {"symbol": "ACME", "side": "BUY", "quantity": "1", "belowType": "LIMIT_MAKER", "belowPrice": "80.00",
+        "aboveType": "STOP_LOSS", "aboveStopPrice": "120.00"}  # fmt: skip
+
+
+class Trader:
+    """Account 7, beside a seller of 1,000 at 100."""
+
+    def __init__(self, gateway):
+        self.gateway, self.key = gateway, gateway.key(7)
+
+    def sign(self, method, path, **values):
+        """A function that sends the request to a gateway, with the same bytes each time."""
+        request = signed_request(method, f"/api/v3/{path}", self.key, recvWindow=60_000, **values)
+        return lambda gateway=self.gateway: asyncio.to_thread(gateway.request, request(gateway.base))
+
+    async def held(self):
+        return {row["asset"]: row["free"] for row in (await self.sign("GET", "account")())["balances"]}["ACME"]
+
+    async def open_orders(self):
+        return [(order["clientOrderId"], order["origQty"]) for order in await self.sign("GET", "openOrders")()]
+
+
+async def offer(addresses):
+    async with ExchangeClient(addresses) as seller:
+        await seller.new_order("ACME", SELL, "1000", "100.00", cl_ord_id=1)
+
+
+@asynccontextmanager
+async def another_gateway(folder, addresses):
+    """In this process, which saves the start of one."""
+    other = RunningGateway(folder, addresses)
+    async with serving(Settings(addresses, KeyFile(folder / "keys")), listen(other.address)):
+        yield other
+
+
+def test_each_kind_of_request_takes_effect_once(tmp_path):
+    async def use():
+        async with (
+            running_market(tmp_path, nodes=1) as (cluster, gateway),
+            another_gateway(tmp_path, cluster.addresses) as other,
+        ):
+            await offer(cluster.addresses)
+            trader = Trader(gateway)
+            await buy(trader, other)
+            await buy_by_websocket(trader, other)
+            await change(trader, other)
+            await explain(trader)
+            await delist(trader, other, cluster)
+
+    asyncio.run(use())
+
+
+async def buy(trader, other):
+    order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
+    first, *others = await asyncio.gather(order(), order(other), order())
+    assert (first["status"], [*others, await order(other)], await trader.held()) == ("FILLED", [first] * 3, "3")
+    again = await trader.sign("POST", "order", **MARKET, newClientOrderId="mine")()
+    assert (again["orderId"], await trader.held()) == (first["orderId"] + 1, "6"), "a new request with a free id"
+    nameless = trader.sign("POST", "order", **MARKET)
+    await asyncio.gather(nameless(), nameless())
+    assert await trader.held() == "12", "a bot may mean two equal orders in one millisecond"
+
+
+async def buy_by_websocket(trader, other):
+    now_ms = time.time_ns() // 1_000_000
+    values = {**MARKET, "newClientOrderId": "a", "apiKey": trader.key.key, "timestamp": now_ms, "recvWindow": 60_000}
+    values["signature"] = sign(trader.key.secret, payloads_of(values)[0])
+    answers = []
+    for gateway in (trader.gateway, other):
+        async with connect(f"ws://{gateway.address}/ws-api/v3") as api:
+            for _ in range(2):
+                await api.send(json.dumps({"id": 1, "method": "order.place", "params": values}))
+            answers += [await api.recv() for _ in range(2)]
+    assert (len(set(answers)), await trader.held()) == (1, "15")
+
+
+async def change(trader, other):
+    """Each request is repeated at once, and again when the order that it names is another one."""
+    target, named = {"symbol": "ACME", "origClientOrderId": "a"}, {**LIMIT, "newClientOrderId": "a"}
+    replacement = {**MARKET, "cancelReplaceMode": "ALLOW_FAILURE", "cancelOrigClientOrderId": "a"}
+    sent = []
+    for method, path, values, code in (
+        ("DELETE", "order", target, -2011),
+        ("POST", "order", named, None),
+        ("PUT", "order/amend/keepPriority", {**target, "newQty": "2"}, None),
+        ("DELETE", "order", target, None),
+        ("POST", "order", named, None),
+        ("POST", "order/cancelReplace", replacement, None),
+        ("POST", "order/cancelReplace", replacement, -2021),
+        ("POST", "orderList/oco", {**PAIR, "belowClientOrderId": "a", "aboveStopPrice": "120.001"}, -1111),
+        ("POST", "orderList/oco", {**PAIR, "belowClientOrderId": "a"}, None),
+        ("DELETE", "order", target, None),
+        ("POST", "order", named, None),
+        ("POST", "countdownCancelAll", {"countdownTime": 0}, None),
+        ("DELETE", "openOrders", {"symbol": "ACME"}, None),
+    ):
+        request = trader.sign(method, path, **values)
+        first = await request()
+        assert (first.get("code") if isinstance(first, dict) else None, await request(other)) == (code, first), path
+        sent.append((request, first))
+    await trader.sign("POST", "order", **named)()
+    for request, first in sent:
+        assert without_detail(await request()) == without_detail(first)
+    assert (await trader.open_orders(), await trader.held()) == ([("a", "3")], "21")
+
+
+def without_detail(answer):
+    """A refusal keeps its code and text; its words are from what is read now."""
+    if not isinstance(answer, dict):
+        return answer
+    return {name: without_detail(value) for name, value in answer.items() if name != "detail"}
+
+
+async def explain(trader):
+    for values, code, detail in (
+        ({"price": "100.005"}, -1111, "price 100.005 is not a multiple of the tick"),
+        ({"price": "100.005", "explain": "true"}, -1111, "price 100.005 is not a multiple of the tick 0.01"),
+        ({"symbol": "acme", "explain": "true"}, -1121, "symbol acme is not listed; did you mean ACME?"),
+        ({"side": "buy"}, -1117, "side 'buy' is not one of BUY, SELL"),
+        ({"type": "MARKET"}, -1106, "price '90.00' is given, but a MARKET order has none"),
+    ):
+        answer = await trader.sign("POST", "order", **LIMIT | values)()
+        assert (answer["code"], answer["detail"]) == (code, detail)
+
+
+async def delist(trader, other, cluster):
+    order = trader.sign("POST", "order", **MARKET, newClientOrderId="last")
+    first = await order()
+    async with ExchangeClient(cluster.addresses) as operator:
+        await operator.set_rules("ACME", cancel_orders=True)
+        assert not (await operator.delist_instrument("ACME")).reason
+    await asyncio.to_thread(other.get, "/api/v3/exchangeInfo")
+    assert await order(other) == first
+
+
+@pytest.mark.long
+def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
+    async def use():
+        async with running_market(tmp_path) as (cluster, gateway):
+            await offer(cluster.addresses)
+            trader = Trader(gateway)
+            order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
+            first = await order()
+
+            async def is_answered():
+                answer = await order()
+                assert answer is None or answer == first or answer["code"] in (-1001, -1007)
+                return answer == first
+
+            for node in cluster.nodes:
+                await cluster.caught_up(node)
+                await cluster.admin.snapshot(node.address)
+            gateway.kill()
+            gateway.start()
+            victim = await kill_leader(cluster)
+            victim.start()
+            await cluster.until("the new leader answers", is_answered)
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            await cluster.until("the restored nodes answer", is_answered)
+            assert await trader.held() == "3"
+
+    asyncio.run(use())
+
+
+@pytest.mark.long
+def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_cluster(tmp_path):
+    async def use():
+        cluster = LocalCluster(1, tmp_path)
+        (node,) = cluster.nodes
+        command = node_command(node.id, node.address, tmp_path / node.id, bootstrap=True)
+        cluster.nodes[0] = ChildProcess(node.id, [*command, "--feature-level", "3.6"], node.log)
+        cluster.nodes[0].address = node.address
+        gateway = RunningGateway(tmp_path, cluster.addresses)
+        gateway.start()
+        try:
+            await LocalCluster(0, tmp_path).until("the gateway answers without a node", gateway.answers)
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses) as operator:
+                await operator.add_instrument("ACME", "0.01", "1")
+                await operator.set_rules("ACME", positions=True)
+            await offer(cluster.addresses)
+            trader = Trader(gateway)
+            await upgrade(trader, cluster)
+            await replace(trader, cluster, tmp_path / node.id)
+            assert gateway.stop() == 0
+        finally:
+            gateway.kill()
+            await cluster.stop()
+
+    asyncio.run(use())
+
+
+async def upgrade(trader, cluster):
+    for held, told in (("6", "`matchengine cluster upgrade`"), ("9", "the gateway keeps to cluster")):
+        await cluster.until(f"the log has {told}", partial(has_logged, trader.gateway, told))
+        order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
+        assert [(await order())["status"] for _ in range(2)] == ["FILLED"] * 2
+        assert (await trader.sign("DELETE", "order", symbol="ACME", orderId=99)())["code"] == -2011
+        assert await trader.held() == held
+        await cluster.admin.upgrade(cluster.addresses[0])
+
+
+async def has_logged(gateway, text):
+    return text in (gateway.folder / "web.log").read_text()
+
+
+async def replace(trader, cluster, data_dir):
+    async with connect(f"ws://{trader.gateway.address}/ws") as stream:
+        await stream.send(json.dumps({"id": 1, "method": "SUBSCRIBE", "params": ["acme@trade"]}))
+        await stream.recv()
+        cluster.nodes[0].kill()
+        shutil.rmtree(data_dir)
+        cluster.nodes[0].start()
+        await asyncio.wait_for(stream.wait_closed(), 60)
+    assert stream.close_reason == "the nodes answer for another cluster"
+    for request in (trader.sign("POST", "order", **MARKET), trader.sign("GET", "account")):
+        assert "not for cluster" in (await request())["detail"]
+    assert await has_logged(trader.gateway, "not for cluster")

@@ -1,0 +1,236 @@
+"""Feeds that many clients share: what they are told, and which feed goes when there is no room."""
+
+import asyncio
+
+import pytest
+
+from matchengine.errors import NoLeaderError, RefusedError
+from matchengine.gateways.web import shared_feed as feeds
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.shared_feed import SharedFeed, SharedFeeds
+
+
+class Counted(SharedFeed):
+    """Its exchange is at ``now``; it follows when ``go`` is set, and fails at first."""
+
+    def __init__(self, key):
+        super().__init__()
+        self.key, self.now, self.attempts = key, 0, 0
+        self.go = asyncio.Event()
+
+    def __str__(self):
+        return f"feed {self.key}"
+
+    async def newest(self):
+        return self.now
+
+    async def follow(self):
+        self.attempts += 1
+        if self.attempts == 1:
+            raise NoLeaderError("no node answers")
+        await self.go.wait()
+        self.advance(self.now)
+        await asyncio.Event().wait()
+
+
+def test_a_feed_goes_on_after_a_failure_and_tells_when_it_is_current(monkeypatch, caplog):
+    monkeypatch.setattr(feeds, "_PAUSE_S", 0)
+
+    async def use():
+        feed = Counted("a")
+        feed.start()
+        feed.now = 5
+        waiting = asyncio.create_task(feed.catch_up())
+        for _ in range(9):
+            await asyncio.sleep(0)
+        assert (waiting.done(), feed.attempts) == (False, 2)
+        feed.go.set()
+        await asyncio.wait_for(waiting, 10)
+        assert feed.sequence == 5
+        monkeypatch.setattr(feeds, "_PATIENCE_S", 0)
+        feed.now = 6
+        with pytest.raises(ApiError, match="Timeout"):
+            await feed.catch_up()
+        await feed.stop()
+
+    asyncio.run(use())
+    assert "feed a is interrupted: no node answers" in caplog.text
+
+
+def test_a_feed_that_cannot_go_on_says_so_once(monkeypatch, caplog):
+    monkeypatch.setattr(feeds, "_PAUSE_S", 0)
+
+    class Delisted(Counted):
+        has_tried = asyncio.Event()
+
+        async def follow(self):
+            self.attempts += 1
+            if self.attempts == 9:
+                self.has_tried.set()
+            if self.attempts == 5:
+                self.advance(1)
+            raise RefusedError("it was delisted")
+
+    async def use():
+        feed = Delisted("a")
+        feed.start()
+        await asyncio.wait_for(feed.has_tried.wait(), 10)
+        await feed.stop()
+
+    asyncio.run(use())
+    assert caplog.text.count("it was delisted") == 2, "again only after it had gone on"
+
+
+def test_an_event_is_made_once_and_only_for_subscribers():
+    async def use():
+        feed, made, told = Counted("a"), [], []
+
+        def event(number):
+            made.append(number)
+            return {"n": number}
+
+        feed.publish("x", event, 1)
+        subscribers = [lambda events, name=name: told.append((name, events.texts[0].decode())) for name in "ab"]
+        for subscriber in subscribers:
+            feed.subscribe("x", subscriber)
+        feed.publish("x", event, 2)
+        feed.publish("y", event, 3)
+        feed.unsubscribe("x", subscribers[0])
+        feed.publish("x", event, 4)
+        feed.unsubscribe("x", subscribers[1])
+        assert (made, feed.streams) == ([2, 4], [])
+        assert sorted(told) == [("a", '{"n":2}'), ("b", '{"n":2}'), ("b", '{"n":4}')]
+
+    asyncio.run(use())
+
+
+def test_the_feed_that_was_not_used_for_longest_makes_room():
+    async def use():
+        kept = SharedFeeds(Counted, most=3)
+        first, second, third = (kept.get(key) for key in "abc")
+        assert kept.get("a") is first
+        with pytest.raises(ApiError, match="overloaded"):
+            kept.get("d")
+        first.used_s -= 90
+        second.used_s -= 70
+        third.used_s -= 80
+        first.subscribe("x", print)
+        kept.get("d")
+        assert kept.get("b") is second
+        with pytest.raises(ApiError, match="overloaded"):
+            kept.get("c")
+        await kept.close()
+        assert all(task.done() for feed in (first, second, third) for task in feed._tasks)
+
+    asyncio.run(use())
+
+
+def test_a_feed_that_is_not_kept_ends_without_subscribers(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+
+    async def use():
+        kept, books = SharedFeeds(Counted, most=3), SharedFeeds(Counted, most=3, are_kept=False)
+        trades, unused, used = kept.get("a"), books.get("a"), books.get("b")
+        used.subscribe("x", print)
+        await asyncio.wait(unused._tasks, timeout=10)
+        assert (kept.get("a"), books.get("b")) == (trades, used)
+        assert books.get("a") is not unused
+        used.unsubscribe("x", print)
+        assert not (await asyncio.wait(used._tasks, timeout=10))[1]
+        await asyncio.gather(kept.close(), books.close())
+
+    asyncio.run(use())
+
+
+def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+
+    async def use():
+        books = SharedFeeds(Counted, most=3, are_kept=False)
+        awaited, unused = books.get("a"), books.get("b")
+        awaited.now = 5
+        waiting = asyncio.create_task(awaited.catch_up())
+        books._end_if_unused("b", unused)
+        await asyncio.wait(unused._tasks, timeout=10)
+        assert books.get("a") is awaited
+        awaited.advance(5)
+        await waiting
+        await books.close()
+
+    asyncio.run(use())
+
+
+def test_a_feed_that_is_not_kept_stays_longer_if_it_was_slow_to_begin(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+    monkeypatch.setattr(feeds, "_LINGER_FACTOR", 10**6)
+    monkeypatch.setattr(feeds, "_PATIENCE_S", 0.002)
+
+    async def use():
+        books = SharedFeeds(Counted, most=3, are_kept=False)
+        slow, unused = books.get("a"), books.get("b")
+        slow.now = 5
+        with pytest.raises(ApiError, match="Timeout"):
+            await slow.catch_up()
+        books._end_if_unused("a", slow)
+        assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
+        await books.close()
+
+    asyncio.run(use())
+
+
+def test_callers_share_a_read_only_if_it_begins_after_their_calls():
+    class Slow(Counted):
+        async def newest(self):
+            self.attempts += 1
+            await self.go.wait()
+            return 0
+
+    async def use():
+        feed, callers = Slow("a"), []
+        for reads in (1, 2):
+            callers += [asyncio.create_task(feed.catch_up()) for _ in range(50)]
+            for _ in range(5):
+                await asyncio.sleep(0)
+            assert feed.attempts == reads
+        callers.pop().cancel()
+        feed.go.set()
+        await asyncio.wait_for(asyncio.gather(*callers), 10)
+
+    asyncio.run(use())
+
+
+def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
+    monkeypatch.setattr(feeds, "_STALLED_S", 0)
+
+    class Hanging(Counted):
+        async def follow(self):
+            self.attempts += 1
+            if self.attempts > 1:
+                self.advance(self.now)
+            await asyncio.Event().wait()
+
+    async def use():
+        feed = Hanging("a")
+        feed.now = 5
+        feed.start()
+        await asyncio.gather(*(feed.catch_up() for _ in range(3)))
+        assert feed.attempts == 2, "once for all who wait"
+        await feed.stop()
+
+    asyncio.run(use())
+
+
+def test_a_feed_is_not_stopped_while_it_is_borrowed():
+    async def use():
+        kept = SharedFeeds(Counted, most=2)
+        first, second = kept.get("a"), kept.get("b")
+        first.used_s -= 90
+        second.used_s -= 80
+        async with kept.borrowed("a"):
+            kept.get("c")
+            assert list(kept._feeds) == ["a", "c"]
+        kept.get("d")
+        assert list(kept._feeds) == ["c", "d"]
+        await kept.close()
+
+    asyncio.run(use())

@@ -1,0 +1,68 @@
+"""Signed requests: Binance's own example, and everything that is wrong with others."""
+
+import pytest
+
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.parameters import Parameters, parse_form
+from matchengine.gateways.web.signatures import ApiKey, authenticate, payloads_of, sign, unsigned
+
+#: From Binance's documentation of signed endpoints.
+SECRET = "NhqPtmdSJYdKjVHjA7PZj4Mge3R5YNiP1e3UZjInClVN65XAbvqqM6A7H5fATj0j"
+QUERY = "symbol=LTCBTC&side=BUY&type=LIMIT&timeInForce=GTC"
+BODY = "quantity=1&price=0.1&recvWindow=5000&timestamp=1499827319559"
+WHOLE = "c8db56825ae71d6d79447849e617115f4a920fa2acdcab2b053c4b2838bd6b71"
+IN_TWO_PARTS = "0fd168b8ddb4876a0358a8d14d0c9f3da0e9b20c5d52b2a00fcf7d1c602f9a77"
+NOW_MS = 1499827319560
+KEY = ApiKey("name", SECRET, 7)
+
+
+def account_of(form, key=KEY, now_ms=NOW_MS):
+    return authenticate(key, [unsigned(form)], Parameters(parse_form(form)), now_ms)
+
+
+def test_the_documented_examples_are_right():
+    assert sign(SECRET, f"{QUERY}&{BODY}") == WHOLE
+    assert sign(SECRET, QUERY + BODY) == IN_TWO_PARTS
+    assert account_of(f"{QUERY}&{BODY}&signature={WHOLE}") == 7
+
+
+@pytest.mark.parametrize(
+    ("form", "options", "code"),
+    [
+        (f"{QUERY}&{BODY}&signature={WHOLE}", {"key": None}, -2015),
+        (f"{QUERY}&{BODY}&signature={WHOLE[:-1]}0", {}, -1022),
+        (f"{QUERY}&{BODY}&signature=é", {}, -1022),
+        (f"{QUERY}&{BODY}0&signature={WHOLE}", {}, -1022),
+        (f"{QUERY}&{BODY}", {}, -1102),
+        (f"{QUERY}&signature={WHOLE}", {}, -1102),
+        (f"{QUERY}&{BODY}&signature={WHOLE}", {"now_ms": NOW_MS + 5000}, -1021),
+        (f"{QUERY}&{BODY}&signature={WHOLE}", {"now_ms": NOW_MS - 1002}, -1021),
+        (f"{QUERY}&{BODY.replace('5000', '60001')}&signature={WHOLE}", {}, -1102),
+    ],
+)
+def test_other_requests_are_refused(form, options, code):
+    with pytest.raises(ApiError) as caught:
+        account_of(form, **options)
+    assert caught.value.code == code
+    assert SECRET not in caught.value.text
+
+
+def test_a_request_is_as_old_as_its_window_at_most():
+    assert account_of(f"{QUERY}&{BODY}&signature={WHOLE}", now_ms=NOW_MS + 4999) == 7
+
+
+def test_requests_by_websocket_are_signed_in_alphabetical_order():
+    values = {"timestamp": 5, "apiKey": "k", "signature": "s", "omitZeroBalances": True}
+    assert payloads_of(values)[0] == "apiKey=k&omitZeroBalances=true&timestamp=5"
+
+
+def test_requests_by_websocket_may_be_signed_as_they_are():
+    values = {"symbol": "BTC/EUR", "timestamp": str(NOW_MS)}
+    for payload in ("symbol=BTC%2FEUR&timestamp={}", "symbol=BTC/EUR&timestamp={}"):
+        signed = {**values, "signature": sign(SECRET, payload.format(NOW_MS))}
+        assert authenticate(KEY, payloads_of(signed), Parameters(signed), NOW_MS) == 7
+    assert len(payloads_of({"symbol": "A&side=BUY"})) == 1, "this is another text than that of two parameters"
+
+
+def test_a_key_does_not_show_its_secret():
+    assert SECRET not in f"{KEY} {KEY!r}"

@@ -1,0 +1,188 @@
+"""The gateway as a process: what it refuses, what it tells, and what clients find after its death."""
+
+import asyncio
+import json
+import urllib.request
+
+import pytest
+from msgspec import structs
+from running_gateway import RunningGateway, running_market
+from websockets.asyncio.client import connect
+
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+
+pytestmark = pytest.mark.integration
+
+LIMIT = {"symbol": "ACME", "type": "LIMIT", "timeInForce": "GTC", "quantity": "5"}
+
+
+def test_a_gateway_keeps_its_rules_and_nothing_else(tmp_path):
+    async def use():
+        async with running_market(tmp_path, nodes=1) as (cluster, gateway), asyncio.timeout(120):
+            await asyncio.to_thread(refuse, gateway)
+            await asyncio.to_thread(change, gateway)
+            await asyncio.to_thread(pair, gateway)
+            await count_down(cluster, gateway)
+            await follow(gateway)
+            await trade(cluster)
+            await lose_the_session(cluster, gateway)
+            await die(cluster, gateway)
+
+    asyncio.run(use())
+
+
+def refuse(gateway):
+    key = gateway.key(7)
+    assert gateway.get("/api/v3/depth?symbol=NONE")["code"] == -1121
+    assert gateway.get("/api/v3/klines?symbol=ACME&interval=7m")["code"] == -1120
+    assert gateway.get("/api/v3/account")["code"] == -2014
+    assert gateway.signed("GET", "/api/v3/account", structs.replace(key, secret="no"))["code"] == -1022
+    large = urllib.request.Request(f"{gateway.base}/api/v3/order", data=b"x" * 70_000, method="POST")
+    assert gateway.request(large) == 413
+    assert gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="0.001")["code"] == -1111
+    assert gateway.signed("POST", "/api/v3/order/test", key, **LIMIT, side="BUY", price="1") == {}
+    assert gateway.signed("GET", "/api/v3/openOrders", key) == []
+
+
+def change(gateway):
+    """Amendments and replacements, with their errors."""
+    key = gateway.key(7)
+    placed = gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="90.00")
+    target = {"symbol": "ACME", "orderId": placed["orderId"]}
+    amended = gateway.signed("PUT", "/api/v3/order/amend/keepPriority", key, **target, newQty="3")
+    assert amended["amendedOrder"]["qty"] == "3"
+    assert gateway.signed("PUT", "/api/v3/order/amend/keepPriority", key, **target, newQty="4")["code"] == -2038
+
+    replacement = {**LIMIT, "side": "BUY", "price": "91.00", "cancelReplaceMode": "STOP_ON_FAILURE"}
+    failed = gateway.signed("POST", "/api/v3/order/cancelReplace", key, **replacement, cancelOrderId=99)
+    assert (failed["code"], failed["data"]["newOrderResult"]) == (-2022, "NOT_ATTEMPTED")
+    replacement["cancelReplaceMode"] = "ALLOW_FAILURE"
+    partly = gateway.signed("POST", "/api/v3/order/cancelReplace", key, **replacement, cancelOrderId=99)
+    assert (partly["code"], partly["data"]["newOrderResult"]) == (-2021, "SUCCESS")
+
+    other = gateway.key(8)
+    assert gateway.signed("DELETE", "/api/v3/order", other, **target)["code"] == -2011, "it belongs to account 7"
+    canceled = gateway.signed("DELETE", "/api/v3/openOrders", key, symbol="ACME")
+    assert [(order["price"], order["status"]) for order in canceled] == [("91.00", "CANCELED"), ("90.00", "CANCELED")]
+    known = gateway.signed("GET", "/api/v3/allOrders", key, symbol="ACME")
+    assert [order["origQty"] for order in known] == ["3", "5"]
+
+    replacement["cancelOrderId"] = gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="1")[
+        "orderId"
+    ]
+    replacement["quantity"] = "1" + "0" * 2100
+    partly = gateway.signed("POST", "/api/v3/order/cancelReplace", key, **replacement)["data"]
+    assert (partly["cancelResult"], partly["newOrderResponse"]["code"]) == ("SUCCESS", -1130), "no client sends so much"
+
+
+def pair(gateway):
+    """One cancels the other, and a pair that is rejected leaves nothing."""
+    key, terms = gateway.key(9), {"symbol": "BTCUSD", "side": "SELL", "quantity": "1"}
+    above = {"aboveType": "LIMIT_MAKER", "abovePrice": "110", "aboveClientOrderId": "profit"}
+    below = {"belowType": "STOP_LOSS", "belowStopPrice": "95"}
+
+    def place(**changes):
+        return gateway.signed("POST", "/api/v3/orderList/oco", key, **terms | above | below | changes)
+
+    def open_ids():
+        return [order["orderId"] for order in gateway.signed("GET", "/api/v3/openOrders", key)]
+
+    for name, value, code in (
+        ("side", "BUY", -1116),
+        ("abovePrice", "110.1", -1013),
+        ("aboveClientOrderId", "a b", -1130),
+        ("belowStopPrice", "95.1", -1013),
+        ("belowStopPrice", "111", -2010),
+        ("belowClientOrderId", "profit", -2010),
+    ):
+        assert (place(**{name: value})["code"], open_ids()) == (code, []), name
+    assert [order["orderId"] for order in place()["orders"]] == open_ids()
+    gateway.signed("POST", "/api/v3/order", gateway.key(8), **terms | {"side": "BUY"}, type="MARKET")
+    assert open_ids() == []
+    older = gateway.signed("POST", "/api/v3/order", key, **LIMIT | terms, price="120", newClientOrderId="profit")
+    assert (place()["code"], open_ids()) == (-2010, [older["orderId"]])
+    reached = place(aboveClientOrderId="late", abovePrice="130", belowStopPrice="115")
+    assert (reached["listOrderStatus"], open_ids()) == ("ALL_DONE", [older["orderId"]])
+
+
+async def count_down(cluster, gateway):
+    """Orders that Binance does not have, and their end by the timer of the account."""
+    key = gateway.key(10)
+
+    def post(path, **values):
+        return gateway.signed("POST", f"/api/v3/{path}", key, **values)
+
+    assert post("order", **LIMIT | {"timeInForce": "DAY"}, side="BUY", price="90")["status"] == "NEW"
+    assert post("order", **LIMIT, side="BUY", price="90", minQty="2")["status"] == "EXPIRED"
+    assert post("order", **LIMIT, side="BUY", pegPriceType="PRIMARY_PEG", pegOffsetAmount="-0.5")["price"] == "89.50"
+    assert post("order", **LIMIT, side="BUY", pegPriceType="MIDPOINT_PEG", pegFloating="true")["status"] == "NEW"
+    assert post("countdownCancelAll", countdownTime=1, symbol="ACME")["code"] == -1104
+    assert post("countdownCancelAll", countdownTime=60_000) == {"countdownTime": "60000"}
+    until = {"timeInForce": "GTD", "goodTillDate": 7_000_000_000_000, "icebergQty": "1"}
+    assert post("order", **LIMIT | until, side="BUY", price="80")["icebergQty"] == "1"
+    day, _, _, iceberg = gateway.signed("GET", "/api/v3/openOrders", key)
+    assert (day["timeInForce"], day["icebergQty"]) == ("DAY", "0")
+    assert {name: iceberg[name] for name in until} == until
+    post("countdownCancelAll", countdownTime=1)
+
+    async def are_cancelled():
+        return not gateway.signed("GET", "/api/v3/openOrders", key)
+
+    await cluster.until("the orders are cancelled", are_cancelled)
+
+
+async def follow(gateway):
+    """Combined streams, and requests by WebSocket."""
+    base = gateway.base.replace("http", "ws")
+    async with (
+        connect(f"{base}/stream?streams=acme@depth/acme@bookTicker") as streams,
+        connect(f"{base}/ws-api/v3") as api,
+    ):
+        await streams.send(json.dumps({"id": 1, "method": "LIST_SUBSCRIPTIONS"}))
+        assert json.loads(await streams.recv())["result"] == ["acme@depth", "acme@bookTicker"]
+        await streams.send(json.dumps({"id": 2, "method": "SUBSCRIBE", "params": ["none@depth"]}))
+        assert json.loads(await streams.recv())["error"]["code"] == -1121
+        await api.send(json.dumps({"id": "a", "method": "order.place", "params": {"apiKey": "x", "signature": "y"}}))
+        refused = json.loads(await api.recv())
+        assert (refused["id"], refused["status"], refused["error"]["code"]) == ("a", 400, -1102)
+        key = gateway.key(7)
+        await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **LIMIT, side="BUY", price="92.00")
+        events = {(event := json.loads(await streams.recv()))["stream"]: event["data"] for _ in range(2)}
+        assert events["acme@depth"]["b"] == [["92.00", "5"]]
+        assert events["acme@bookTicker"]["b"] == "92.00"
+        await api.send(json.dumps({"id": "b", "method": "depth", "params": {"symbol": "ACME", "limit": 5}}))
+        book = json.loads(await api.recv())["result"]
+        assert (book["lastUpdateId"], book["bids"]) == (events["acme@depth"]["u"], [["92.00", "5"]])
+
+
+async def trade(cluster):
+    async with ExchangeClient(cluster.addresses, account=1) as client:
+        await client.new_order("ACME", SELL, "50", "95.00", cl_ord_id=1)
+        for number in range(2, 22):
+            await client.market_order("ACME", BUY, "2", cl_ord_id=number)
+
+
+async def lose_the_session(cluster, gateway):
+    """An operator closes the gateway's session, and the next order goes through another one."""
+    key, order = gateway.key(7), {**LIMIT, "side": "BUY", "price": "1.00"}
+    (leader,) = cluster.addresses
+    assert await cluster.admin.close_sessions_of(leader, "web") == 1
+    answer = await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **order)
+    assert answer.get("status") == "NEW"
+    target = {"symbol": "ACME", "orderId": answer["orderId"]}
+    assert (await asyncio.to_thread(gateway.signed, "DELETE", "/api/v3/order", key, **target))["status"] == "CANCELED"
+
+
+async def die(cluster, gateway):
+    """Another gateway knows the same orders and fills."""
+    gateway.kill()
+    other = RunningGateway(gateway.folder, cluster.addresses)
+    other.start()
+    try:
+        await cluster.until("the other gateway answers", other.answers)
+        (order,) = other.signed("GET", "/api/v3/openOrders", gateway.key(7))
+        assert (order["price"], order["origQty"]) == ("92.00", "5")
+        assert other.get("/api/v3/ticker/24hr?symbol=ACME")["volume"] == "40"
+        assert other.stop() == 0
+    finally:
+        other.kill()

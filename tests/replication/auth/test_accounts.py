@@ -1,0 +1,319 @@
+"""Traders act for the accounts that they are granted: on every node, after a restart, and in every method."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+import sys
+from contextlib import asynccontextmanager
+from itertools import groupby, product
+
+import grpc
+import pytest
+from library_nodes import PATIENCE_S, TIMING
+
+from matchengine import ExchangeClient, ExchangeReader, RefusedError
+from matchengine.cli.leader_calls import at_leader
+from matchengine.cli.main import main as command_line
+from matchengine.cluster.processes import free_addresses
+from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.identity import AccessRole
+from matchengine.replication.auth.method_roles import least_role
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.service import exchange_services, serve
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
+from matchengine.v1.machine_pb2 import OpenSessionRequest
+from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.client.exchange import BUY, GTC
+from matchengine.venue.exchange_machine import RecordedExchange
+
+IDS = ("a", "b", "c")
+SERVICES = pb.DESCRIPTOR.services_by_name
+
+
+class Exchange:
+    """Nodes with certificates, and clients by name."""
+
+    def __init__(self, certificates, folder, ids=IDS):
+        self.certificates, self.folder = certificates / "ours", folder
+        self.members = dict(zip(ids, free_addresses(len(ids)), strict=True))
+        self.nodes = {}
+
+    @asynccontextmanager
+    async def running(self):
+        for name, address in self.members.items():
+            tls = self.certificates / name
+            config = NodeConfig(name, address, str(self.folder / name), timing=TIMING, members=self.members, tls=tls)
+            self.nodes[name] = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
+        await asyncio.gather(*(node.start() for node in self.nodes.values()))
+        try:
+            yield self
+        finally:
+            await asyncio.gather(*(node.stop() for node in self.nodes.values()))
+
+    def client(self, name, **more):
+        tls = self.certificates / name
+        return ExchangeClient(list(self.members.values()), tls=tls, timeout_s=PATIENCE_S, **more)
+
+    def reader(self, name, node, **more):
+        """Reads from one node only."""
+        return ExchangeReader([self.members[node]], tls=self.certificates / name, timeout_s=PATIENCE_S, **more)
+
+
+async def ordered(client, cl_ord_id):
+    (report,) = await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=cl_ord_id)
+    return report.reason or "accepted"
+
+
+def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificates, tmp_path):
+    exchange = Exchange(certificates, tmp_path)
+
+    async def reads(account):
+        """What tom learns about his account at each node."""
+        found = []
+        for node in IDS:
+            async with exchange.reader("tom", node, account=account) as reader:
+                try:
+                    found.append(len(await reader.open_orders()))
+                except RefusedError as error:
+                    found.append(str(error))
+        return found
+
+    denied = 3 * ["account: 8 is not granted to trader tom (`matchengine access grant`)"]
+
+    async def main():
+        async with exchange.running(), exchange.client("ada") as ada:
+            await ada.add_instrument("ACME", "0.01", "1")
+            async with exchange.client("tom", account=7) as seven, exchange.client("tom", account=8) as eight:
+                assert await ordered(seven, 1) == "ACCOUNT_NOT_GRANTED"
+                await ada.grant("tom", [(7, 8)])
+                assert (await ordered(seven, 1), await ordered(eight, 1)) == ("accepted", "accepted")
+                assert await reads(8) == [1, 1, 1]
+                await ada.revoke("tom", [(8, 8)])
+                assert (await ordered(seven, 2), await ordered(eight, 2)) == ("accepted", "ACCOUNT_NOT_GRANTED")
+                assert await reads(8) == denied
+            for node in exchange.nodes.values():
+                await node.snapshot()
+        async with exchange.running(), exchange.client("tom", account=8) as eight:
+            assert await ordered(eight, 3) == "ACCOUNT_NOT_GRANTED"
+            assert (await reads(7), await reads(8)) == ([2, 2, 2], denied)
+            async with exchange.reader("ada", "a") as reader:
+                assert [each.trader for each in (await reader.grants()).traders] == ["tom"]
+
+    asyncio.run(main())
+
+
+def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
+    """No order of the trader is executed behind the revocation, however long it was under way."""
+    exchange = Exchange(certificates, tmp_path)
+    placed = []
+
+    async def trade(number, busy, revoked):
+        """One order after the other, until some were sent that the revocation must refuse."""
+        async with exchange.client("tom", account=7) as client:
+            after = 0
+            while after < 5:
+                after += revoked.is_set()
+                order = pb.NewOrder(
+                    cl_ord_id=1000 * number + len(placed) + 1, symbol="ACME", side=BUY, time_in_force=GTC
+                )
+                order.ord_type, order.price, order.quantity = pb.ORD_TYPE_LIMIT, "1", "1"
+                answer = await client.apply([pb.Command(account=7, new_order=order)])
+                placed.append(((answer.index, answer.place), answer.reports[0].reason))
+                if len(placed) == 40:
+                    busy.set()
+
+    async def main():
+        async with exchange.running(), exchange.client("ada") as ada:
+            await ada.add_instrument("ACME", "0.01", "1")
+            await ada.grant("tom", [(7, 7)])
+            busy, revoked = asyncio.Event(), asyncio.Event()
+            async with asyncio.TaskGroup() as tasks:
+                for number in range(4):
+                    tasks.create_task(trade(number, busy, revoked))
+                await busy.wait()
+                leader = next(node for node in exchange.nodes.values() if node.is_leader)
+                await asyncio.gather(ada.revoke("tom"), leader.stop())
+                revoked.set()
+
+    asyncio.run(main())
+    reasons = [reason for _, reason in sorted(placed)]
+    assert reasons.count("ACCOUNT_NOT_GRANTED") >= 20
+    assert [reason for reason, _ in groupby(reasons)] == ["", "ACCOUNT_NOT_GRANTED"]
+
+
+def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
+    exchange = Exchange(certificates, tmp_path, ["a"])
+
+    def access(name, line):
+        options = ["--addresses", exchange.members["a"], "--tls", str(exchange.certificates / name)]
+        command = [sys.executable, "-m", "matchengine.cli.main", "access", *line.split(), *options]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout + done.stderr
+
+    async def main():
+        async with exchange.running(), exchange.client("ada") as ada:
+            await ada.grant("eve", [(0, LAST_ACCOUNT)])
+            lines = ("grant tom 7 100-199", "revoke tom 110-120 7", "list")
+            told = [await asyncio.to_thread(access, "ada", line) for line in lines]
+            return told, await asyncio.to_thread(access, "tom", "grant tom all")
+
+    told, refused = asyncio.run(main())
+    assert told[:2] == 2 * [(0, "")]
+    rows = [line.replace("│", "").split() for line in told[2][1].splitlines()]
+    assert [row for row in rows if row and row[0] in ("eve", "tom")] == [
+        ["eve", "all"],
+        ["tom", "100-109", "121-199"],
+    ]
+    assert refused[0] == 1 and "SetGrants needs the role admin; this is trader tom" in refused[1]
+
+
+@pytest.mark.long
+def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (address,) = free_addresses(1)
+
+    def access(line):
+        assert command_line(["access", *line.split()]) == 0
+        return capsys.readouterr()
+
+    lines = ("key 7 --trader tom --json", "key 7 --json", "key 8 --json")
+    toms, nobodys, other = (json.loads(access(line).out)["apiKey"] for line in lines)
+    assert command_line(["access", "key", "7", "--trader", "no name"]) == 2
+    assert access("keys").out.splitlines() == [
+        f"{toms}  account 7, trader tom",
+        f"{nobodys}  account 7, no trader",
+        f"{other}  account 8, no trader",
+    ]
+
+    def notes(line):
+        command = [sys.executable, "-m", "matchengine.cli.main", "access", *line.split(), "--addresses", address]
+        return subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+    async def main():
+        config = NodeConfig("a", address, tmp_path / "a", bootstrap=True, feature_level=Levels(3, 6))
+        node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
+        await node.start()
+        try:
+            before = await asyncio.to_thread(notes, "grant tom 7")
+            await at_leader(address, "", lambda admin, leader: admin.upgrade(leader))
+            return before, *[await asyncio.to_thread(notes, f"revoke {name} all") for name in ("TOM", "tom")]
+        finally:
+            await node.stop()
+
+    before, mistyped, after = asyncio.run(main())
+    assert "`matchengine cluster upgrade` raises the level" in before
+    assert "trader TOM had none of these accounts" in mistyped
+    assert "this cluster has no certificates" in after
+    assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]
+
+
+def has_account(message, seen=()):
+    """Whether a message names an account, itself or in one of its parts."""
+    return any(
+        field.name == "account"
+        or (field.message_type and field.name not in seen and has_account(field.message_type, (*seen, field.name)))
+        for field in message.fields
+    )
+
+
+METHODS = {
+    f"/{service.full_name}/{method.name}": method
+    for service in SERVICES.values()
+    for method in service.methods
+    if has_account(method.input_type)
+    and least_role(f"/{service.full_name}/{method.name}", [each.full_name for each in SERVICES.values()])
+    is AccessRole.TRADER
+}
+
+
+def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
+    """Orders are refused by the exchange, everything else before it is answered; also if a gateway asks."""
+    assert len(METHODS) == 8
+    exchange = Exchange(certificates, tmp_path, ["a"])
+
+    async def followed(channel, trader):
+        async def requests():
+            yield pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=7, trader=trader))
+            await asyncio.Event().wait()
+
+        call = FeedsStub(channel).ManyReports(requests())
+        try:
+            (part,) = (await call.read()).parts
+        except grpc.aio.AioRpcError as error:
+            return error.code()
+        finally:
+            call.cancel()
+        return grpc.StatusCode.PERMISSION_DENIED if part.refusal else grpc.StatusCode.OK
+
+    async def asked(channel, path, method, trader):
+        if path.endswith("/ManyReports"):
+            return await followed(channel, trader)
+        if "account" not in method.input_type.fields_by_name:
+            return await submitted(channel, method, trader)
+        request = getattr(pb, method.input_type.name)(account=7, trader=trader)
+        if path.endswith("/Order"):
+            request.cl_ord_id = 1
+        kind = channel.unary_stream if method.server_streaming else channel.unary_unary
+        response = getattr(pb, method.output_type.name)
+        call = kind(path, type(request).SerializeToString, response.FromString)(request, timeout=PATIENCE_S)
+        try:
+            await (call.read() if method.server_streaming else call)
+        except grpc.aio.AioRpcError as error:
+            return error.code()
+        finally:
+            call.cancel()
+        return grpc.StatusCode.OK
+
+    async def submitted(channel, method, trader):
+        session_id = (await SessionsStub(channel).Open(OpenSessionRequest())).session_id
+        order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=BUY, ord_type=pb.ORD_TYPE_LIMIT, price="1", quantity="1")
+        commands = [pb.Command(account=7, trader=trader, new_order=order)]
+        request = pb.SubmitRequest(session_id=session_id, sequence=1, commands=commands)
+        stub = getattr(OrderEntryStub(channel), method.name)
+        response = await (stub(iter([request])).read() if method.client_streaming else stub(request))
+        refused = [report.reason for report in response.reports] == ["ACCOUNT_NOT_GRANTED"]
+        return grpc.StatusCode.PERMISSION_DENIED if refused else grpc.StatusCode.OK
+
+    async def main():
+        async with exchange.running(), exchange.client("ada") as ada:
+            await ada.add_instrument("ACME", "0.01", "1")
+            await ada.grant("tom", [(7, 7)])
+            await ada.grant("eve", [(0, 6), (8, 9)])
+            codes = {}
+            for name, trader in product(("tom", "eve", "ada"), ("", "tom", "eve")):
+                channel = service_channel(exchange.members["a"], TlsFolder(exchange.certificates / name))
+                async with channel:
+                    codes[name, trader] = {await asked(channel, *each, trader) for each in METHODS.items()}
+            return codes
+
+    codes = asyncio.run(main())
+    assert codes == {
+        names: {grpc.StatusCode.PERMISSION_DENIED if "eve" in names else grpc.StatusCode.OK} for names in codes
+    }
+
+
+def test_the_reports_of_an_account_end_with_the_grant(certificates, tmp_path):
+    exchange = Exchange(certificates, tmp_path, ["a"])
+
+    async def main():
+        async with exchange.running(), exchange.client("ada", account=7) as ada:
+            await ada.add_instrument("ACME", "0.01", "1")
+            await ada.grant("tom", [(7, 7)])
+            async with exchange.reader("tom", "a", account=7) as reader:
+                reports = reader.reports(after=0)
+                await ordered(ada, 1)
+                assert (await anext(reports)).cl_ord_id == 1
+                await ada.revoke("tom")
+                await ordered(ada, 2)
+                with pytest.raises(RefusedError, match="account: 7 is not granted to trader tom"):
+                    await anext(reports)
+
+    asyncio.run(main())

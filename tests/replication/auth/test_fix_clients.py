@@ -1,0 +1,122 @@
+"""FIX clients with certificates: each can only be itself."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+import ssl
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.fix_session import FixSession
+from matchengine.gateways.fix.link import FixLink
+from matchengine.gateways.fix.messages import DICTIONARY
+from matchengine.gateways.fix.times import format_time
+from matchengine.replication.auth import expiry
+from matchengine.replication.auth.contexts import server_contexts
+from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY, TlsFolder
+from matchengine.replication.auth.identity import AccessRole, Identity
+
+
+class FixGateway:
+    """Sessions for tom, vera and eve, without anything behind them."""
+
+    def __init__(self):
+        self.clients = {name: FixSession("EXCHANGE", name, DICTIONARY) for name in ("tom", "vera", "eve")}
+        self.links = set()
+        self.server = None
+
+    def admit(self, link):
+        self.links.add(link)
+        return True
+
+    def discard(self, link):
+        self.links.discard(link)
+
+    def log_on(self, link, logon):
+        session = self.clients[logon.get(49)]
+        client = SimpleNamespace(
+            receive=lambda _: None,
+            is_busy=False,
+            alone=contextlib.nullcontext,
+            log_on=lambda link: link.write(bytes(session.output)),
+            log_off=lambda *_: session.disconnected("gone"),
+        )
+        link.begin(client, session)
+        link.read_on()
+
+    def changed(self, client):
+        """There is nothing more to send."""
+
+
+async def log_on(address, ours, folder, name):
+    """The type of the answer to a Logon as ``name`` with the certificate in ``folder``, or "" for none."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(ours / AUTHORITIES)
+    context.load_cert_chain(folder / CERTIFICATE, folder / KEY)
+    reader, writer = await asyncio.open_connection(*address, ssl=context)
+    # With TLS 1.3, a client hears of a refusal only when it reads.
+    now = format_time(time.time_ns())
+    writer.write(frame("A", pack([(49, name), (56, "EXCHANGE"), (34, 1), (52, now), (98, 0), (108, 30)])))
+    try:
+        answer = await reader.read(1000)
+    except ssl.SSLError:
+        return ""
+    finally:
+        writer.close()
+    return "".join(message.type for message in Decoder().feed(answer))
+
+
+@pytest.fixture
+def listener(authority_module, certificates, tmp_path):
+    """The certificate of the gateway, with the least role."""
+    authority = authority_module.Authority(shutil.copytree(certificates / "ours", tmp_path / "ours"))
+    return authority.issue(Identity(AccessRole.VIEWER, "gateway"), ("127.0.0.1",), 30)
+
+
+@pytest.mark.parametrize(
+    ("folder", "name", "answer"),
+    [("ours/tom", "tom", "A"), ("ours/tom", "eve", ""), ("ours/vera", "vera", ""), ("theirs/tom", "tom", "")],
+)
+def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, folder, name, answer):
+    async def run():
+        gateway = FixGateway()
+        context = server_contexts(TlsFolder(listener))()
+        server = await asyncio.get_running_loop().create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context)
+        address = server.sockets[0].getsockname()
+        try:
+            async with asyncio.timeout(30):
+                return await log_on(address, certificates / "ours" / "a", certificates / folder, name)
+        finally:
+            server.close()
+
+    assert asyncio.run(run()) == answer
+
+
+@pytest.mark.parametrize("holder", ["trader tom", "viewer gateway"])
+def test_a_client_is_logged_out_when_either_certificate_expires(certificates, listener, monkeypatch, holder):
+    gateway, tls = FixGateway(), TlsFolder(listener)
+
+    def expire(_client):
+        """As soon as the client is logged on."""
+        monkeypatch.setattr(expiry.CertificateExpiry, "has_passed", property(lambda each: str(each.holder) == holder))
+        monkeypatch.setattr(gateway, "changed", lambda _: None)
+        (link,) = gateway.links
+        link.tick(tls.expired())
+
+    monkeypatch.setattr(gateway, "changed", expire)
+
+    async def run():
+        loop = asyncio.get_running_loop()
+        async with await loop.create_server(
+            lambda: FixLink(gateway), "127.0.0.1", 0, ssl=tls.current.server_context
+        ) as server:
+            await log_on(server.sockets[0].getsockname(), listener, certificates / "ours" / "tom", "tom")
+
+    asyncio.run(run())
+    logout = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
+    assert (logout.type, logout.get(58).partition(" on ")[0]) == ("5", f"the certificate of {holder} expired")

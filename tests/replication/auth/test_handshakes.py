@@ -1,0 +1,160 @@
+"""Connections that do not come to the end of their TLS handshake."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+
+import pytest
+
+from matchengine.gateways.fix import gateway as fix_gateway
+from matchengine.replication.auth import handshakes
+from matchengine.replication.auth.contexts import client_context, server_contexts
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.handshakes import Handshakes
+from matchengine.replication.auth.identity import ANY_NODE
+
+
+def new_uvloop():
+    """A loop of the kind that nodes use if they can."""
+    return pytest.importorskip("uvloop").new_event_loop()
+
+
+@pytest.fixture(params=[asyncio.new_event_loop, new_uvloop])
+def run(request):
+    """Runs a coroutine on each kind of event loop."""
+
+    def to_the_end(work):
+        with asyncio.Runner(loop_factory=request.param) as runner:
+            return runner.run(asyncio.wait_for(work, 20))
+
+    return to_the_end
+
+
+class Echo(asyncio.Protocol):
+    """Answers with the same."""
+
+    def connection_made(self, transport):
+        self.transport = transport
+
+    def data_received(self, data):
+        self.transport.write(data)
+
+
+@asynccontextmanager
+async def listening(make_protocol):
+    """The address of a server."""
+    server = await asyncio.get_running_loop().create_server(make_protocol, "127.0.0.1", 0)
+    try:
+        yield server.sockets[0].getsockname()
+    finally:
+        server.close()
+
+
+@pytest.fixture
+def contexts(certificates):
+    return server_contexts(TlsFolder(certificates / "ours" / "a"))
+
+
+@contextmanager
+def silent(address, count):
+    """Clients that say nothing."""
+    with ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection(address)) for _ in range(count)]
+        for client in clients:
+            client.setblocking(False)
+        yield clients
+
+
+async def end_of(client):
+    """Return when the other side has ended the connection."""
+    with suppress(ConnectionResetError):
+        assert await asyncio.get_running_loop().sock_recv(client, 1) == b""
+
+
+async def shake_hands(address, folder, data):
+    """Connect, and send ``data`` in one piece with the end of the handshake; returns the answer."""
+    loop = asyncio.get_running_loop()
+    received, sent = ssl.MemoryBIO(), ssl.MemoryBIO()
+    tls = client_context(TlsFolder(folder)).wrap_bio(received, sent, server_hostname=ANY_NODE)
+    with socket.create_connection(address) as connection:
+        connection.setblocking(False)
+
+        async def until_done(step):
+            while True:
+                try:
+                    return step()
+                except ssl.SSLWantReadError:
+                    await loop.sock_sendall(connection, sent.read())
+                    received.write(await loop.sock_recv(connection, 2**16))
+
+        await until_done(tls.do_handshake)
+        tls.write(data)
+        return await until_done(lambda: tls.read(100))
+
+
+def test_what_comes_with_the_end_of_a_handshake_is_not_lost(run, contexts, certificates):
+    async def scenario():
+        port = Handshakes(contexts, Echo, lambda: 1)
+        async with listening(port) as address:
+            assert await shake_hands(address, certificates / "ours" / "tom", b"hello") == b"hello"
+            with pytest.raises((ssl.SSLError, OSError)):
+                await shake_hands(address, certificates / "theirs" / "tom", b"hello")
+            for handshake in tuple(port._open):
+                await asyncio.wait([handshake._task])
+            assert not port._open
+
+    run(scenario())
+
+
+def test_the_oldest_handshakes_end_if_there_are_too_many(run, contexts, certificates):
+    async def scenario():
+        async with listening(Handshakes(contexts, Echo, lambda: 2)) as address:
+            with silent(address, 3) as clients:
+                await end_of(clients[0])
+                assert await shake_hands(address, certificates / "ours" / "tom", b"hello") == b"hello"
+                await end_of(clients[1])
+                with pytest.raises(BlockingIOError):
+                    clients[2].recv(1)
+
+    run(scenario())
+
+
+def test_a_handshake_that_takes_too_long_ends(run, contexts, monkeypatch):
+    monkeypatch.setattr(handshakes, "HANDSHAKE_S", 0.01)
+
+    async def scenario():
+        async with listening(Handshakes(contexts, Echo, lambda: 1)) as address:
+            with silent(address, 1) as (client,):
+                await end_of(client)
+
+    run(scenario())
+
+
+def test_a_connection_ends_while_the_files_cannot_be_read(run):
+    def unreadable():
+        raise FileNotFoundError
+
+    async def scenario():
+        port = Handshakes(unreadable, Echo, lambda: 1)
+        async with listening(port) as address:
+            with silent(address, 1) as (client,):
+                await end_of(client)
+        assert not port._open
+
+    run(scenario())
+
+
+def test_a_fix_gateway_counts_handshakes(certificates, monkeypatch):
+    monkeypatch.setattr(fix_gateway, "_MOST_STRANGERS", 1)
+    folder = str(certificates / "ours" / "a")
+
+    async def scenario():
+        gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=folder))
+        async with listening(gateway._make_link) as address:
+            with silent(address, 2) as clients:
+                await end_of(clients[0])
+
+    asyncio.run(asyncio.wait_for(scenario(), 20))

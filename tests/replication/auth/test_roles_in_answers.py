@@ -1,0 +1,185 @@
+"""What a trader reads in the answers of every method that it may call.  A new method needs a row here."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing
+
+import pytest
+from library_nodes import PATIENCE_S
+from secret_market import EVES, TOMS, secret_market, secrets_in
+
+from matchengine import BUY, ForbiddenError
+from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
+from matchengine.exchange.types import CommandType, OrdType, TimeInForce
+from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.identity import AccessRole
+from matchengine.replication.auth.method_roles import least_role
+from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import exchange_pb2_grpc as stubs
+from matchengine.v1.machine_pb2 import OpenSessionRequest
+from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.server import many_reports
+
+OWN_REPORTS = [{"account": TOMS, "after": 0, "packed": is_packed} for is_packed in (False, True)]
+#: The requests with which each method is tried.
+READS = {
+    "MarketData.Depth": [{"symbol": "ACME"}],
+    "MarketData.Quote": [{"symbol": "ACME", "side": BUY, "quantity": "900000"}],
+    "MarketData.Instruments": [{}],
+    "MarketData.InstrumentStatus": [{"symbol": "ACME"}],
+    "MarketData.Totals": [{}],
+    "MarketData.Order": [{"account": TOMS, "cl_ord_id": 1}, {"account": TOMS, "text_id": "secret-1ACME"}],
+    "MarketData.OpenOrders": [{"account": TOMS}],
+    "MarketData.Account": [{"account": TOMS}],
+    "Feeds.Book": [{"symbol": "ACME"}],
+    "Feeds.BookByOrder": [{"symbol": "ACME"}, {"symbol": "ACME", "after": 0}],
+    "Feeds.Trades": [{"symbol": "ACME", "after": 0}],
+    "Feeds.InstrumentStatus": [{"symbol": "ACME"}],
+    "Feeds.Reports": OWN_REPORTS,
+    "Feeds.ManyReports": [{"begin": each} for each in OWN_REPORTS],
+    "Feeds.Executions": [{"account": TOMS, "all": True}],
+}
+ORDERS = ("OrderEntry.Submit", "OrderEntry.Stream")
+#: The first response of these only tells where the stream begins.
+BEGIN_EMPTY = ("Feeds.Trades", "Feeds.Reports")
+
+METHODS = {
+    f"{service.name}.{method.name}": method
+    for service in pb.DESCRIPTOR.services_by_name.values()
+    for method in service.methods
+    if least_role(f"/{service.full_name}/{method.name}", ()) <= AccessRole.TRADER
+}
+
+
+def test_every_method_that_a_trader_may_call_has_a_row():
+    assert {*READS, *ORDERS} == set(METHODS)
+
+
+async def answers(channel, name, fields):
+    """The first responses to a request."""
+    method = METHODS[name]
+    request = getattr(pb, method.input_type.name)(**fields)
+    stub = getattr(getattr(stubs, f"{method.containing_service.name}Stub")(channel), method.name)
+    call = stub(timeout=PATIENCE_S) if method.client_streaming else stub(request, timeout=PATIENCE_S)
+    try:
+        if method.client_streaming:
+            await call.write(request)
+        if not method.server_streaming:
+            return [await call]
+        return [await call.read() for _ in range(2 if name in BEGIN_EMPTY else 1)]
+    finally:
+        call.cancel()
+
+
+def test_no_read_tells_a_taker_of_the_maker(certificates, tmp_path):
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, market.client("tom") as tom:
+            await tom.new_order("ACME", BUY, "1", "100", cl_ord_id=1)
+            async with service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel:
+                found = {name: [await answers(channel, name, each) for each in rows] for name, rows in READS.items()}
+            async with market.reader("ada") as ada:
+                return found, await ada.parties(1)
+
+    found, parties = asyncio.run(main())
+    assert {name: secrets_in(each) for name, each in found.items()} == {name: set() for name in READS}
+    assert secrets_in(parties) == {str(EVES), "secret-1ACME", "798999"}
+
+
+def typed(symbol, _instrument, count):
+    order = {"symbol": symbol, "side": BUY, "ord_type": pb.ORD_TYPE_LIMIT, "price": "100", "quantity": "1"}
+    order["time_in_force"] = pb.TIME_IN_FORCE_IOC
+    return {"commands": [pb.Command(account=TOMS, new_order=order | {"cl_ord_id": 1 + n}) for n in range(count)]}
+
+
+def packed(_symbol, instrument, count):
+    how = OrdType.LIMIT | TimeInForce.IOC << 4
+    orders = [COMMAND.pack(CommandType.NEW, BUY, how, 0, instrument, TOMS, 0, 1 + n, 0, 100, 1) for n in range(count)]
+    return {"packed": BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count) + b"".join(orders)}
+
+
+# Few orders and many take different ways through the exchange.
+@pytest.mark.parametrize("count", [1, 20])
+@pytest.mark.parametrize(("name", "is_told"), [("tom", False), ("ada", True)])
+def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_path, name, is_told, count):
+    async def main():
+        found = {}
+        async with secret_market(certificates, tmp_path) as market:
+            async with service_channel(market.address, TlsFolder(market.certificates / name)) as channel:
+                for method, form in ((method, form) for method in ORDERS for form in (typed, packed)):
+                    symbol = f"S{len(found)}"
+                    session = await SessionsStub(channel).Open(OpenSessionRequest())
+                    fields = {"session_id": session.session_id, "sequence": 1, "slices": method.endswith("Stream")}
+                    fields |= form(symbol, await market.add(symbol), count)
+                    found[method, form] = await answers(channel, method, fields)
+                    assert await answers(channel, method, fields) == found[method, form], "a retry gets other bytes"
+            async with market.client(name, order_entry=True) as client:
+                found["binary"] = [await client.apply(packed("", await market.add("BINARY"), count)["packed"])]
+        return found
+
+    for route, (answer,) in asyncio.run(main()).items():
+        assert secrets_in(answer) >= {str(EVES), "798999", "750000"} if is_told else not secrets_in(answer), route
+        if not is_told:
+            assert (len(answer.reports) or BATCH_HEADER.unpack_from(answer.packed)[3]) == 2 * count
+
+
+def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_no_maker(certificates, tmp_path):
+    """A web client can work out the key of its own request."""
+    key = {"name": bytes(16), "made_time": 2**62}
+
+    async def sent(market, name, fields):
+        async with service_channel(market.address, TlsFolder(market.certificates / name)) as channel:
+            session = await SessionsStub(channel).Open(OpenSessionRequest())
+            fields |= {"session_id": session.session_id, "sequence": 1, "key": key}
+            return await answers(channel, "OrderEntry.Submit", fields)
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market:
+            await sent(market, "ada", typed("ACME", 1, 1))
+            return await sent(market, "tom", {})
+
+    (answer,) = asyncio.run(main())
+    assert ([report.exec_type for report in answer.reports], secrets_in(answer)) == (["0", "F"], set())
+
+
+def test_a_resumed_answer_goes_on_where_it_was_although_the_grants_have_changed(certificates, tmp_path):
+    async def main():
+        async with (
+            secret_market(certificates, tmp_path) as market,
+            service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel,
+        ):
+            session = await SessionsStub(channel).Open(OpenSessionRequest())
+            fields = {"session_id": session.session_id, "sequence": 1, "slices": True} | typed("ACME", 1, 2)
+            (whole,) = await answers(channel, "OrderEntry.Stream", fields)
+            await market.ada.grant("tom", [(EVES, EVES)])
+            return whole, await answers(channel, "OrderEntry.Stream", fields | {"position": 2})
+
+    whole, (rest,) = asyncio.run(main())
+    assert [report.exec_type for report in whole.reports] == ["0", "F", "0", "F"]
+    assert list(rest.reports) == whole.reports[2:]
+
+
+def test_a_revoked_trader_leaves_the_stream_of_a_gateway_with_a_message_and_others_stay(
+    certificates, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(many_reports, "QUIET_S", 0.01)
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, market.reader("ada") as gateway:
+            shared = gateway.shared_reports(lambda: "")
+            running = asyncio.create_task(shared.run())
+            async with (
+                aclosing(shared.batches(TOMS, 0, "tom")) as toms,
+                aclosing(shared.batches(EVES, 3, "eve")) as eves,
+            ):
+                await asyncio.gather(anext(toms), anext(eves))
+                await market.ada.revoke("tom")
+                for refused in (toms, shared.batches(TOMS, 0, "tom")):
+                    with pytest.raises(ForbiddenError, match="account: 8 is not granted to trader tom"):
+                        await anext(refused)
+                await market.ada.cancel("secret-3ACME")
+                assert [report.exec_type for report in (await anext(eves)).reports] == ["4"]
+            running.cancel()
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE_S))

@@ -1,0 +1,327 @@
+"""Every route of both gateways: with a grant, and after its revocation.  A new route needs a row here."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+import ssl
+import time
+from contextlib import asynccontextmanager, suppress
+from urllib.parse import urlencode
+from urllib.request import Request
+
+import pytest
+from library_nodes import PATIENCE_S
+from running_gateway import RunningGateway
+from secret_market import TOMS, secret_market, secrets_in
+from websockets.asyncio.client import connect
+from websockets.exceptions import ConnectionClosed
+
+from fix_client import FixClient
+from matchengine import BUY
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
+from matchengine.gateways.fix.messages import MARKET_DATA, ORDERS, QUERIES
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.times import format_time
+from matchengine.gateways.web.application import make_application
+from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.keys import KeyFile, issue_key
+from matchengine.gateways.web.limits import DEFAULT_LIMITS
+from matchengine.gateways.web.operations import OPERATIONS
+from matchengine.gateways.web.server import listen, serving
+from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server import followers, many_reports
+
+
+async def rest_order(market):
+    """Give tom's account an open order with the id ``open``, which others would change."""
+    order = {"text_id": "open", "symbol": "ACME", "side": BUY, "price": "50", "quantity": "9"}
+    order |= {"ord_type": pb.ORD_TYPE_LIMIT, "time_in_force": pb.TIME_IN_FORCE_GTC}
+    await market.ada.send([pb.Command(account=TOMS, new_order=order)])
+
+
+async def last_report(market):
+    async with market.reader("ada") as reader:
+        return await reader.last_report()
+
+
+# --- the web gateway -----------------------------------------------------------------------
+
+ACME = {"symbol": "ACME"}
+TAKING = ACME | {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "1", "price": "100"}
+OPEN = ACME | {"origClientOrderId": "open"}
+PAIR = {"belowType": "LIMIT_MAKER", "belowPrice": "60", "aboveType": "STOP_LOSS", "aboveStopPrice": "200"}
+#: The parameters of each method for an account, by its name in requests by WebSocket.
+SIGNED = {
+    "order.place": TAKING,
+    "orderList.place.oco": ACME | {"side": "BUY", "quantity": "1"} | PAIR,
+    "order.test": TAKING,
+    "order.status": OPEN,
+    "order.amend.keepPriority": OPEN | {"newQty": "5"},
+    "order.cancel": OPEN,
+    "order.cancelReplace": TAKING | {"cancelReplaceMode": "ALLOW_FAILURE", "cancelOrigClientOrderId": "open"},
+    "openOrders.status": {},
+    "openOrders.cancelAll": ACME,
+    "countdownCancelAll": {"countdownTime": "0"},
+    "allOrders": ACME,
+    "myTrades": ACME,
+    "account.status": {},
+}
+#: The same of those for everybody.
+PUBLIC = {
+    **{name: {} for name in ("ping", "time", "exchangeInfo")},
+    **dict.fromkeys(("depth", "trades.recent", "trades.historical", "trades.aggregate", "avgPrice"), ACME),
+    **dict.fromkeys(("ticker.24hr", "ticker.price", "ticker.book"), ACME),
+    **dict.fromkeys(("klines", "uiKlines"), ACME | {"interval": "1m"}),
+}
+#: These take no key, so they know no account.
+WITHOUT_KEYS = {
+    *("/", "/page/{name:path}", "/cluster", "/fapi/v1/exchangeInfo", "/dapi/v1/exchangeInfo"),
+    *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}"),
+    *(f"/sapi/v1/{path}" for path in ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")),
+}
+BY_NAME = {operation.name: operation for operation in OPERATIONS}
+NOT_PERMITTED = -2015
+
+
+class WebClient:
+    def __init__(self, gateway, address, socket):
+        self.gateway, self.socket, self._http = gateway, socket, RunningGateway(None, ())
+        self._http.base = f"http://{address}"
+
+    def key(self, trader=""):
+        return issue_key(self.gateway.settings.keys.path, TOMS, trader)
+
+    async def by_rest(self, name, key, values):
+        operation = BY_NAME[name]
+        path = f"/api/v3/{operation.path}"
+        if key is None:
+            return await asyncio.to_thread(self._http.request, Request(f"{self._http.base}{path}?{urlencode(values)}"))
+        return await asyncio.to_thread(self._http.signed, operation.method, path, key, **values)
+
+    async def by_socket(self, name, key, values):
+        if key is not None:
+            values = values | {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
+            values["signature"] = sign(key.secret, payloads_of(values)[0])
+        await self.socket.send(json.dumps({"id": 1, "method": name, "params": values}))
+        answer = json.loads(await self.socket.recv())
+        return answer.get("result", answer.get("error"))
+
+
+def code_of(answer):
+    """Binance's code of an error, or 0; of ``cancelReplace``, that for the new order."""
+    if not isinstance(answer, dict):
+        return 0
+    return code_of(answer["data"]["newOrderResponse"]) if "data" in answer else answer.get("code", 0)
+
+
+@asynccontextmanager
+async def web_client(market, folder, certificate="ada"):
+    (address,) = free_addresses(1)
+    limits = DEFAULT_LIMITS._replace(max_client_weight=0)
+    settings = Settings([market.address], KeyFile(folder / "keys"), market.certificates / certificate, limits=limits)
+    async with (
+        serving(settings, listen(address)) as gateway,
+        connect(f"ws://{address}/ws-api/v3", proxy=None) as socket,
+    ):
+        yield WebClient(gateway, address, socket)
+
+
+def test_every_route_of_the_web_gateway_has_a_row():
+    assert {operation.name: operation.is_signed for operation in OPERATIONS} == {
+        name: name in SIGNED for name in SIGNED | PUBLIC
+    }
+    paths = {route.path for route in make_application(None).routes}
+    assert paths == {*WITHOUT_KEYS, "/ws-api/v3", *(f"/api/v3/{operation.path}" for operation in OPERATIONS)}
+
+
+@pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])
+def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(certificates, tmp_path, way):
+    async def ask_all(market, web, key):
+        answers = {}
+        for name, values in SIGNED.items():
+            await rest_order(market)
+            answers[name] = await way(web, name, key, values)
+        return answers
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path) as web:
+            toms, nobodys = web.key("tom"), web.key()
+            granted = await ask_all(market, web, toms)
+            granted |= {name: await way(web, name, None, values) for name, values in PUBLIC.items()}
+            assert {name: (code_of(each), secrets_in(each)) for name, each in granted.items()} == {
+                name: (0, set()) for name in granted
+            }
+            assert granted["order.place"]["executedQty"] == "1"
+            assert code_of(await way(web, "order.status", toms, ACME | {"orderId": 1})) == -2013
+
+            await market.ada.revoke("tom")
+            await rest_order(market)
+            before = await last_report(market)
+            revoked = await ask_all(market, web, toms)
+            assert {name: code_of(each) for name, each in revoked.items()} == dict.fromkeys(SIGNED, NOT_PERMITTED)
+            assert await last_report(market) == before
+            assert code_of(await way(web, "order.place", nobodys, TAKING | {"quantity": "2"})) == 0
+
+            await market.ada.grant("tom", [(TOMS, TOMS)])
+            assert code_of(await way(web, "order.place", toms, TAKING | {"quantity": "3"})) == 0
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(("certificate", "trader"), [("ada", "tom"), ("tom", "")], ids=["of the key", "of the gateway"])
+def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, monkeypatch, certificate, trader):
+    monkeypatch.setattr(followers, "QUIET_S", 0.01)
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path, certificate) as web:
+            key = web.key(trader)
+            assert await web.by_socket("userDataStream.subscribe.signature", key, {}) == {"subscriptionId": 0}
+            await market.ada.revoke("tom")
+            assert json.loads(await web.socket.recv())["event"]["e"] == "eventStreamTerminated"
+            with pytest.raises(ConnectionClosed, match="feed of account 8 is not granted"):
+                await web.socket.recv()
+            for name in ("order.place", "myTrades"):
+                assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE_S))
+
+
+# --- the FIX gateway -----------------------------------------------------------------------
+
+NOW = (60, format_time(time.time_ns()))
+ORDER = ((55, "ACME"), (54, 1), NOW)
+#: The fields of each message for an account.
+FOR_ACCOUNT = {
+    "D": ((11, "taker"), *ORDER, (38, 1), (40, 2), (44, 100), (59, 1)),
+    "H": ((11, "open"), (55, "ACME"), (54, 1)),
+    "AF": ((584, "all"), (585, 7)),
+    "AD": ((568, "all"), (569, 0)),
+    "AN": ((710, "all"), (724, 0), (1, TOMS), (581, 1), (715, "20260101"), NOW),
+    "F": ((41, "open"), (11, "gone"), *ORDER),
+    "G": ((41, "open"), (11, "less"), *ORDER, (38, 5), (40, 2), (44, 50), (59, 1)),
+    "q": ((11, "all"), (530, 7), NOW),
+}
+#: The same of those that ask what everybody may know.
+FOR_ALL = {
+    "x": ((320, "all"), (559, 4)),
+    "R": ((131, "price"), (146, 1), (55, "ACME"), (38, 900_000)),
+    "V": ((262, "book"), (263, 0), (264, 0), (267, 2), (269, 0), (269, 1), (146, 1), (55, "ACME")),
+    "e": ((324, "phase"), (55, "ACME"), (263, 0)),
+}
+NOT_GRANTED = "account: 8 is not granted to trader tom (`matchengine access grant`)"
+
+
+@pytest.fixture
+def listener(authority_module, certificates, tmp_path):
+    """The certificate that the gateway shows to its clients."""
+    authority = authority_module.Authority(shutil.copytree(certificates / "ours", tmp_path / "ours"))
+    return authority.issue(Identity(AccessRole.VIEWER, "gateway"), ("127.0.0.1",), 30)
+
+
+@asynccontextmanager
+async def fix_client(market, listener, name="tom"):
+    """A client for tom's account that has logged on; without a ``listener``, it has no certificate."""
+    (address,), context = free_addresses(1), None
+    if listener:
+        context = ssl.create_default_context(cafile=listener / AUTHORITIES)
+        context.load_cert_chain(market.certificates / name / CERTIFICATE, market.certificates / name / KEY)
+    sessions, tls = {name: SessionSettings(TOMS)}, str(market.certificates / "ada")
+    config = GatewayConfig(address, "MATCHENGINE", sessions, market.address, tls, str(listener))
+    running, client = asyncio.create_task(FixGateway(config).run()), FixClient(address, name, tls=context)
+    try:
+        async with asyncio.timeout(PATIENCE_S):
+            while not client.sent:
+                with suppress(ConnectionRefusedError):
+                    await asyncio.to_thread(client.log_on)
+            yield client
+    finally:
+        client.disconnect()
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+def answers_to(client, kind, fields):
+    """All that comes up to the Logout, or up to the answer to a later question."""
+    client.send(kind, *fields)
+    client.send("x", (320, "end"), (559, 4))
+    found = []
+    while (message := client.next()).get(320) != "end":
+        found += [message] if message.type not in set("0124") else []
+        if message.type == "5":
+            break
+    return found
+
+
+def test_every_message_of_the_fix_gateway_has_a_row():
+    assert {*FOR_ACCOUNT, *FOR_ALL} == {*ORDERS, *QUERIES, *MARKET_DATA}
+
+
+def test_no_message_tells_a_fix_client_of_another_account(certificates, tmp_path, listener):
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
+            told = []
+            for kind, fields in (FOR_ALL | FOR_ACCOUNT).items():
+                await rest_order(market)
+                told += await asyncio.to_thread(answers_to, tom, kind, fields)
+            return told
+
+    told = asyncio.run(main())
+    assert {message.type for message in told} == {"8", "r", "y", "S", "W", "f", "AQ", "AE", "AO", "AP"}
+    assert "F" in {message.get(150) for message in told}
+    assert not secrets_in(value for message in told for _, value in message.fields)
+
+
+@pytest.mark.long(every=len(FOR_ACCOUNT))
+@pytest.mark.parametrize("kind", FOR_ACCOUNT)
+def test_after_a_revocation_no_fix_message_changes_or_tells_anything(certificates, tmp_path, listener, kind):
+    async def main():
+        async with secret_market(certificates, tmp_path) as market:
+            await rest_order(market)
+            async with fix_client(market, listener) as tom:
+                await market.ada.revoke("tom")
+                told = await asyncio.to_thread(answers_to, tom, kind, FOR_ACCOUNT[kind])
+            return told, await last_report(market)
+
+    told, reports = asyncio.run(main())
+    assert reports == 1
+    assert told and all(message.get(58).startswith(("ACCOUNT_NOT_GRANTED", NOT_GRANTED)) for message in told), told
+
+
+def test_a_quiet_fix_client_is_logged_out_until_it_has_its_account_again(certificates, tmp_path, listener, monkeypatch):
+    monkeypatch.setattr(many_reports, "QUIET_S", 0.01)
+
+    def logout(client):
+        while (message := client.next()).type != "5":
+            pass
+        return message.get(58)
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
+            await market.ada.revoke("tom")
+            assert await asyncio.to_thread(logout, tom) == NOT_GRANTED
+            with pytest.raises(AssertionError, match="is not granted to trader tom"):
+                await asyncio.to_thread(tom.log_on, (141, "Y"))
+            await market.ada.grant("tom", [(TOMS, TOMS)])
+            await asyncio.to_thread(tom.log_on, (141, "Y"))
+            tom.order("again", 1, "1", "50")
+            assert [each.get(150) for each in await asyncio.to_thread(tom.expect, 1)] == ["0"]
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(("name", "has_certificate"), [("ada", True), ("tom", False)])
+def test_a_fix_client_that_shows_no_trader_needs_no_grant(certificates, tmp_path, listener, name, has_certificate):
+    async def main():
+        async with secret_market(certificates, tmp_path) as market:
+            await market.ada.revoke("tom")
+            async with fix_client(market, listener if has_certificate else "", name) as client:
+                client.order("a", 1, "1", "50")
+                return await asyncio.to_thread(client.expect, 1)
+
+    assert [each.get(150) for each in asyncio.run(main())] == ["0"]

@@ -1,0 +1,58 @@
+"""What the node's half makes of the bridge's connections and answers, without a Raft process."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+
+from engine_nodes import Journal
+
+from matchengine.errors import NotLeaderError
+from matchengine.replication.backends.hashicorp import hashicorp_engine
+from matchengine.replication.backends.hashicorp.bridge_frames import BridgeOutcome, Code
+from matchengine.replication.backends.hashicorp.hashicorp_engine import HashicorpEngine
+from matchengine.replication.config import NodeConfig
+
+
+def make_engine(folder):
+    return HashicorpEngine(NodeConfig("a", "127.0.0.1:1", folder, engine="hashicorp"), Journal(), None)
+
+
+def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):
+    async def scenario():
+        engine, found = make_engine(tmp_path), []
+        engine.read_index(found.append)
+        (number,) = engine._requests
+        engine._take_outcome(BridgeOutcome(number, Code.UNKNOWN, 0, b"leadership lost while committing log"))
+        return [type(each.error) for each in found]
+
+    assert asyncio.run(scenario()) == [NotLeaderError]
+
+
+class CrowdedLoop:
+    """Has no file descriptor for the first connection."""
+
+    def __init__(self):
+        self.outcomes = [OSError(errno.EMFILE, "Too many open files"), ("connection", "")]
+
+    async def sock_accept(self, _):
+        outcome = self.outcomes.pop(0)
+        if isinstance(outcome, OSError):
+            raise outcome
+        return outcome
+
+
+def test_a_connection_that_finds_no_file_descriptor_is_accepted_later(tmp_path, monkeypatch):
+    """Otherwise no snapshot would ever be taken again, and the log would grow."""
+    monkeypatch.setattr(hashicorp_engine, "_ACCEPT_PAUSE_S", 0)
+
+    async def scenario():
+        engine, accepted = make_engine(tmp_path), asyncio.get_running_loop().create_future()
+        engine._loop, engine._listener_socket, engine._greet = CrowdedLoop(), None, lambda connection: connection
+        engine._background = accepted.set_result
+        accepting = asyncio.create_task(engine._accept())
+        await asyncio.wait([accepting, accepted], return_when=asyncio.FIRST_COMPLETED)
+        accepting.cancel()
+        return accepted.done() and accepted.result()
+
+    assert asyncio.run(scenario()) == "connection"

@@ -1,0 +1,39 @@
+"""The limit for pending requests to the Raft process, and what must not depend on it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from engine_nodes import Journal, small, until
+
+from matchengine.errors import BusyError
+from matchengine.replication.backends.hashicorp import hashicorp_engine
+
+pytestmark = pytest.mark.integration
+
+
+class Observed(Journal):
+    """Counts its snapshots."""
+
+    def __init__(self):
+        super().__init__()
+        self.snapshots = 0
+
+    def snapshot(self):
+        self.snapshots += 1
+        return super().snapshot()
+
+
+def test_a_due_snapshot_is_taken_although_the_limit_is_reached(play, monkeypatch):
+    async def scenario(nodes):
+        node = await nodes.led(machine=Observed(), snapshots=small(10))
+        monkeypatch.setattr(hashicorp_engine, "_MOST_REQUESTS", 1)
+        for _ in range(10):
+            node.propose(b"x")
+        # The answer to the first barrier comes after the commands, so it is pending when the snapshot is due.
+        found = await asyncio.gather(node.barrier(), node.barrier(), return_exceptions=True)
+        assert isinstance(found[1], BusyError)
+        await until(lambda: node.machine.snapshots)
+
+    play(scenario, "hashicorp")

@@ -1,0 +1,37 @@
+"""Operations of administrators, whose nodes are only what they answer."""
+
+from __future__ import annotations
+
+import asyncio
+
+import grpc
+
+from matchengine.replication.client import admin
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.wire import raft_admin_pb2 as pb
+
+
+def test_an_outcome_counts_although_the_node_stops_before_it_can_forget_it(monkeypatch):
+    class Stub:
+        def __init__(self, _channel):
+            pass
+
+        async def RemoveServer(self, _request, **_):
+            return pb.Future(operation_token="1")
+
+        async def Await(self, _operation, **_):
+            return pb.AwaitResponse(index=12)
+
+        async def Forget(self, _operation, **_):
+            raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata())
+
+    async def remove():
+        channels = Channels()
+        try:
+            return await Admin(channels).remove_server("127.0.0.1:1", "b")
+        finally:
+            await channels.close()
+
+    monkeypatch.setattr(admin, "RaftAdminStub", Stub)
+    assert asyncio.run(remove()) == 12

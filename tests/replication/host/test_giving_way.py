@@ -1,0 +1,104 @@
+"""When a node serves its replica: at once, after a pause between two steps of a long command, or with more events."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine import NodeConfig
+from matchengine.replication.backends.native.native_engine import NativeEngine
+from matchengine.replication.raft.types import Role
+
+
+class Loop:
+    """Takes calls, and makes them when told."""
+
+    def __init__(self):
+        self.soon = []
+        self.later = []
+
+    def call_soon(self, action):
+        self.soon.append(action)
+
+    def call_later(self, delay_s, action):
+        self.later.append(action)
+        return SimpleNamespace(cancel=lambda: self.later.remove(action))
+
+
+def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
+    engine = NativeEngine(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
+    engine._loop = Loop()
+    engine._quiescence = SimpleNamespace(look=lambda: None)
+    engine._ticker = SimpleNamespace(catch_up=lambda: None, adjust=lambda: None)
+    log = SimpleNamespace(commit=100 + backlog, last_index=100 + backlog)
+    engine.replica = SimpleNamespace(
+        soft_state=SimpleNamespace(role=role),
+        has_only_steps_left=only_steps,
+        core=SimpleNamespace(log=log),
+        applied=100,
+    )
+    left = iter(range(steps - 1, -1, -1))
+    engine.replica.pump = lambda: next(left) > 0
+    engine._wake()
+    engine._loop.soon.pop()()
+    return engine
+
+
+@pytest.mark.parametrize(
+    ("given", "pauses"),
+    [
+        ({}, True),
+        ({"role": Role.LEADER}, False),
+        ({"only_steps": False}, False),
+        ({"backlog": 1000}, False),
+    ],
+)
+def test_who_pauses_before_the_next_step(given, pauses):
+    loop = engine_of(**given)._loop
+    assert (len(loop.soon), len(loop.later)) == ((0, 1) if pauses else (1, 0))
+
+
+def test_an_event_does_not_wait_for_the_pause():
+    engine = engine_of()
+    engine._wake()
+    engine._wake()
+    assert (len(engine._loop.soon), len(engine._loop.later)) == (1, 0)
+
+
+def test_the_command_goes_on_after_the_pause():
+    loop = engine_of()._loop
+    loop.later.pop()()
+    assert len(loop.later) == 1
+    loop.later.pop()()
+    assert (loop.soon, loop.later) == ([], [])
+
+
+def test_what_happens_within_a_step_is_done_in_the_next_turn():
+    engine = engine_of(steps=1)
+    engine.replica.pump = lambda: engine._wake() is None
+    engine._wake()
+    engine._loop.soon.pop()()
+    assert (len(engine._loop.soon), len(engine._loop.later)) == (0, 1)
+
+
+@pytest.mark.parametrize(
+    ("uncommitted", "size", "gathers"),
+    [(0, 0, False), (7, 50_000, False), (8, 4096, True), (500, 4096, True), (64, 100, False)],
+)
+def test_with_many_large_entries_under_way_a_node_waits_for_more_events(uncommitted, size, gathers):
+    engine = engine_of(steps=1)
+    engine.replica.core.log.size = lambda after, upto: (upto - after) * size
+    engine.replica.core.log.last_index += uncommitted
+    engine._wake()
+    engine._wake()
+    assert (len(engine._loop.soon), len(engine._loop.later)) == ((0, 1) if gathers else (1, 0))
+
+
+def test_the_core_knows_the_time_of_every_event():
+    """At rest, ticks wait to be called together; an event comes after those that are due, and may end the rest."""
+    engine, calls = engine_of(steps=1), []
+    engine._ticker = SimpleNamespace(catch_up=lambda: calls.append("ticks"), adjust=lambda: calls.append("adjust"))
+    engine.replica.receive = lambda call, request: calls.append("request")
+    engine.replica.pump = lambda: calls.append("pump")
+    engine._receive(None, None)
+    engine._pump()
+    assert calls == ["ticks", "request", "ticks", "pump", "adjust"]

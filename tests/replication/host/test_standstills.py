@@ -1,0 +1,190 @@
+"""One client can keep the exchange from executing orders for a part of the time only."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import Mock
+
+import pytest
+
+from matchengine.errors import BusyError
+from matchengine.replication.admission import standstills
+from matchengine.replication.admission.caller import CLIENT
+from matchengine.replication.admission.standstills import AT_ONCE_S, PATIENCE_S, SHARE, Standstills
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import Failure, Outcome
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.sessions import SessionMachine
+from matchengine.venue.exchange_machine import RecordedExchange
+
+
+class Time:
+    """Time that passes only when someone sleeps; ``slept`` has how long."""
+
+    def __init__(self):
+        self.now = 100.0
+        self.slept = []
+
+    def monotonic(self):
+        return self.now
+
+    async def sleep(self, seconds):
+        self.slept.append(seconds)
+        self.now += seconds
+
+
+@pytest.fixture
+def time(monkeypatch):
+    time = Time()
+    monkeypatch.setattr(standstills.time, "monotonic", time.monotonic)
+    monkeypatch.setattr(standstills.asyncio, "sleep", time.sleep)
+    return time
+
+
+async def work(stops, client, seconds):
+    CLIENT.set(client)
+    async with stops.turn() as turn:
+        turn.spend(seconds)
+
+
+def test_a_client_makes_up_for_its_work(time):
+    async def scenario():
+        stops = Standstills()
+        for _ in range(3):
+            await work(stops, "tom", 0.2)
+        await work(stops, "eve", 0.2)
+
+    asyncio.run(scenario())
+    first = (0.2 - AT_ONCE_S) / SHARE
+    assert time.slept == pytest.approx([0.0, first, 0.2 / SHARE, 0.0])
+
+
+def test_a_client_that_took_too_much_is_refused_alone(time):
+    async def scenario():
+        stops = Standstills()
+        await work(stops, "tom", 2 * PATIENCE_S * SHARE)
+        with pytest.raises(BusyError, match=r"standstills: tom has taken more .* try again in 20 s"):
+            await work(stops, "tom", 0)
+        await work(stops, "eve", 0)
+        time.now += 2 * PATIENCE_S
+        await work(stops, "tom", 0)
+
+    asyncio.run(scenario())
+    assert time.slept == [0.0] * 3
+
+
+@pytest.mark.parametrize(("seconds", "apart_s"), [(0.01, 1.0), (3.0, 5.0)])
+def test_snapshots_take_a_hundredth_of_the_time_unless_they_are_long(time, seconds, apart_s):
+    async def scenario():
+        stops = Standstills()
+        CLIENT.set("ada")
+        for _ in range(3):
+            async with stops.turn() as turn:
+                turn.spend_on_snapshot(seconds)
+
+    asyncio.run(scenario())
+    assert time.slept[-1] == pytest.approx(apart_s)
+
+
+def test_a_long_snapshot_delays_other_snapshots_and_no_backup(time, monkeypatch, tmp_path):
+    node = RaftNode(NodeConfig("a", "127.0.0.1:1", tmp_path, bootstrap=True), SessionMachine(RecordedExchange(1)))
+
+    engine = Mock()
+
+    def asked(ask):
+        future = asyncio.get_running_loop().create_future()
+        is_snapshot = ask is engine.replica.snapshot
+        time.now += 30 * is_snapshot
+        future.set_result(Outcome(7) if is_snapshot else (8, "state"))
+        return future
+
+    monkeypatch.setattr(node, "_engine", engine)
+    monkeypatch.setattr(node, "_asked", asked)
+    node._running = True
+
+    async def scenario():
+        CLIENT.set("ada")
+        assert await node.snapshot() == 7
+        assert await node.examine(str) == (8, "state")
+        with pytest.raises(BusyError):
+            await node.snapshot()
+
+    asyncio.run(scenario())
+    assert time.slept == [0.0] * 2
+
+
+def test_who_gives_up_has_the_turn_until_the_node_is_done(tmp_path, monkeypatch):
+    """Otherwise calls with short deadlines would pile up, and orders wait for all of them."""
+    node = RaftNode(NodeConfig("a", "127.0.0.1:1", tmp_path, bootstrap=True), SessionMachine(RecordedExchange(1)))
+    jobs, ran, has_begun = [], [], asyncio.Event()
+
+    def examine(look, done):
+        jobs.append((look, done))
+        has_begun.set()
+
+    monkeypatch.setattr(node, "_engine", Mock(replica=Mock(examine=examine)))
+    node._running = True
+
+    async def scenario():
+        node._loop = asyncio.get_running_loop()
+        CLIENT.set("tom")
+        calls = [asyncio.create_task(node.examine(lambda: ran.append(1))) for _ in range(3)]
+        await has_begun.wait()
+        for call in calls:
+            call.cancel()
+        await asyncio.wait(calls[1:])
+        assert not calls[0].done() and len(jobs) == 1
+        look, done = jobs[0]
+        with pytest.raises(BusyError, match="given up"):
+            look()
+        done(Failure(BusyError("given up")))
+        await asyncio.wait(calls)
+        assert calls[0].cancelled() and not ran
+
+    asyncio.run(scenario())
+
+
+def test_the_work_of_the_node_itself_has_no_limit(time):
+    async def scenario():
+        stops = Standstills()
+        for _ in range(3):
+            await work(stops, "", 1000)
+
+    asyncio.run(scenario())
+    assert time.slept == []
+
+
+def test_a_client_has_one_turn_at_a_time():
+    async def scenario():
+        stops, at_once, most = Standstills(), 0, 0
+
+        async def look(client):
+            nonlocal at_once, most
+            CLIENT.set(client)
+            async with stops.turn():
+                at_once += 1
+                most = max(most, at_once)
+                await asyncio.sleep(0)
+                at_once -= 1
+
+        await asyncio.gather(*(look("tom") for _ in range(5)))
+        alone, most = most, 0
+        await asyncio.gather(*(look(f"client {n}") for n in range(5)))
+        return alone, most
+
+    assert asyncio.run(scenario()) == (1, 5)
+
+
+@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / standstills.COPY_SHARE), (0.5, 0.5 / SHARE + 2)])
+def test_a_copy_of_the_state_counts_more_but_not_without_a_bound(time, monkeypatch, copy_s, wait_s):
+    monkeypatch.setattr(standstills.time, "thread_time", iter((0.0, copy_s)).__next__)
+
+    async def scenario():
+        stops = Standstills()
+        CLIENT.set("tom")
+        async with stops.turn() as turn:
+            turn.timed(lambda: None, is_copy=True)()
+        await work(stops, "tom", 0)
+
+    asyncio.run(scenario())
+    assert time.slept == pytest.approx([0.0, wait_s - AT_ONCE_S / SHARE])

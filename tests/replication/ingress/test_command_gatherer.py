@@ -1,0 +1,396 @@
+"""Which commands share an entry, in which order they are proposed, and what each of them is told."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from random import Random
+
+import pytest
+from hand_scheduler import HandScheduler
+from hypothesis import given
+from hypothesis import strategies as st
+
+from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
+from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.state_machine import finish
+from matchengine.replication.ingress.command_gatherer import GATHERING, CommandGatherer, GatheringLimits
+from matchengine.replication.ingress.grouping import GroupingLimits
+from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry
+from matchengine.replication.sessions import (
+    COMMAND_ROW,
+    ENVELOPE,
+    EnvelopeKind,
+    SessionCommand,
+    SessionMachine,
+    SessionStatus,
+    commands_envelope,
+    decode_answer,
+    open_envelope,
+    raise_levels_envelope,
+)
+from matchengine.util.answers import from_chunks
+
+
+class Echo:
+    def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
+        return [entry.data for entry in entries]
+
+    def snapshot(self) -> Iterator[bytes]:
+        return iter(())
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        assert list(chunks) == []
+
+
+class Node:
+    """Its entries are committed when the test says so; sessions 1 to 300 are open."""
+
+    def __init__(self, level: int = 2, limits: GatheringLimits = GATHERING) -> None:
+        self.machine = SessionMachine(Echo())
+        self.index = 0
+        self.refusal: MatchEngineError | None = None
+        self.under_way: deque[tuple[bytes, Done]] = deque()
+        #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
+        self.proposed: list[bytes] = []
+        self.told: dict[tuple[int, int], Outcome | Failure] = {}
+        self.loop = HandScheduler()
+        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.levels.library, self.loop, limits)
+        self.apply(raise_levels_envelope(Levels(1, 0)))
+        for session in range(1, 301):
+            self.apply(open_envelope(f"{session % 2}", session))
+        self.raise_to(level)
+
+    def raise_to(self, level: int) -> None:
+        self.apply(raise_levels_envelope(Levels(level, 0)))
+
+    def apply(self, data: bytes) -> Outcome:
+        self.index += 1
+        return Outcome(self.index, from_chunks(finish(self.machine.begin(Entry(self.index, 1, data=data)))))
+
+    def propose(self, data: bytes, done: Done) -> None:
+        """See :class:`contracts.backend.LocalReplica`; an engine that has stopped calls back at once."""
+        self.proposed.append(data)
+        if self.refusal is None:
+            self.under_way.append((data, done))
+        else:
+            done(Failure(self.refusal))
+
+    def send(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
+        """A client's command that is alone in its turn; returns the envelope that it has in an entry of its own."""
+        envelope = self.arrive(session, sequence, payload)
+        self.end_turn()
+        return envelope
+
+    def end_turn(self) -> None:
+        self.loop.end_turn()
+
+    def arrive(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
+        command = SessionCommand(session, sequence, 0, payload)
+
+        def done(outcome: Outcome | Failure) -> None:
+            assert (session, sequence) not in self.told
+            self.told[session, sequence] = outcome
+
+        self.gatherer.propose(command, done)
+        return command.envelope()
+
+    def commit(self) -> None:
+        data, done = self.under_way.popleft()
+        done(self.apply(data))
+
+    def fail(self, error: MatchEngineError) -> None:
+        _, done = self.under_way.popleft()
+        done(Failure(error))
+
+
+def gathered(*commands: tuple[int, int]) -> bytes:
+    return commands_envelope([SessionCommand(session, sequence, 0, b"x") for session, sequence in commands])
+
+
+def test_two_entries_go_at_once_and_what_comes_then_goes_together_when_one_is_done():
+    node = Node()
+    first, second = node.send(1, 1), node.send(2, 1)
+    assert node.proposed == [first, second]
+    for session in (3, 4, 5):
+        node.send(session, 1)
+    assert node.gatherer.has_waiting
+    assert len(node.proposed) == 2
+    node.commit()
+    assert node.proposed[2:] == [gathered((3, 1), (4, 1), (5, 1))]
+    assert not node.gatherer.has_waiting
+    node.send(6, 1)
+    assert len(node.proposed) == 3
+    node.commit()
+    assert node.proposed[3:] == [gathered((6, 1))]
+
+
+def test_the_commands_of_one_turn_share_an_entry():
+    node = Node()
+    for session in (1, 2, 3):
+        node.arrive(session, 1)
+    assert (node.proposed, len(node.loop.at_end_of_turn)) == ([], 1)
+    node.end_turn()
+    for session in (4, 5):
+        node.arrive(session, 1)
+    node.end_turn()
+    assert node.proposed == [gathered((1, 1), (2, 1), (3, 1)), gathered((4, 1), (5, 1))]
+
+
+def test_the_end_of_a_turn_adds_no_third_entry():
+    node = Node()
+    node.send(1, 1)
+    node.arrive(2, 1)
+    node.gatherer.send_waiting()
+    node.arrive(3, 1)
+    node.end_turn()
+    assert len(node.proposed) == 2
+    node.commit()
+    assert node.proposed[2:] == [gathered((3, 1))]
+
+
+def test_a_client_alone_waits_for_nothing_but_its_own_entry():
+    node = Node()
+    for sequence in range(1, 5):
+        assert node.send(7, sequence) == node.proposed[-1]
+        node.commit()
+        assert node.told[7, sequence] == Outcome(node.index, node.machine._table.sessions[7].answers[sequence])
+
+
+def test_each_command_gets_its_own_answer_and_the_index_of_the_entry():
+    node = Node()
+    for session in range(1, 6):
+        node.send(session, 1, b"%d" % session)
+    node.send(4, 3, b"behind a gap")
+    while node.under_way:
+        node.commit()
+    answers = [decode_answer(node.told[session, 1].result) for session in range(1, 6)]
+    assert [answer.payload for answer in answers] == [b"1", b"2", b"3", b"4", b"5"]
+    assert node.told[5, 1].index == node.told[3, 1].index == answers[2].value == node.index
+    assert decode_answer(node.told[4, 3].result).status is SessionStatus.SEQUENCE_GAP
+
+
+def test_a_crowd_is_counted_in_sessions():
+    node = Node()
+    for sequence in range(1, 20):
+        node.arrive(1, sequence)
+    node.end_turn()
+    node.commit()
+    assert not node.loop.after_pause
+    for session in range(2, 2 + GATHERING.grouping.crowd):
+        node.arrive(session, 1)
+    node.end_turn()
+    node.commit()
+    assert node.loop.after_pause
+
+
+# --- large commands -------------------------------------------------------------------------
+
+LARGE = bytes(GATHERING.large_bytes)
+
+
+def test_large_commands_go_at_once_however_many_are_under_way():
+    node = Node()
+    envelopes = [node.send(1, sequence, LARGE) for sequence in range(1, 33)]
+    assert node.proposed == envelopes
+    assert node.send(2, 1) == node.proposed[-1], "they do not count for small ones"
+
+
+def test_large_commands_are_compressed_from_level_3_on():
+    node = Node(level=3)
+    node.send(1, 1, LARGE)
+    node.send(2, 1, LARGE[1:])
+    assert [data[1] for data in node.proposed] == [EnvelopeKind.COMPRESSED_COMMAND, EnvelopeKind.COMMAND]
+    node.commit()
+    assert decode_answer(node.told[1, 1].result).payload == LARGE
+
+
+def test_a_large_command_does_not_overtake_a_small_one_of_its_session():
+    node = Node()
+    for session in (1, 2, 3, 4):
+        node.send(session, 1)
+    assert node.send(5, 1, LARGE) == node.proposed[-1]
+    assert len(node.proposed) == 3, "commands of other sessions wait on"
+    large = node.send(4, 2, LARGE)
+    assert node.proposed[3:] == [gathered((3, 1), (4, 1)), large]
+
+
+# --- full entries ---------------------------------------------------------------------------
+
+
+def test_commands_that_fill_an_entry_go_at_once():
+    """And none is above the limit of the engine."""
+    node = Node()
+    size = 1000
+    room = (MAX_ENTRY_BYTES - ENVELOPE.size) // (COMMAND_ROW.size + size)
+    for session in range(1, room + 3):
+        node.send(session, 1, bytes(size))
+    assert len(node.proposed) == 2
+    node.send(room + 3, 1, bytes(size))
+    assert len(node.proposed) == 3
+    assert MAX_ENTRY_BYTES - COMMAND_ROW.size - size < len(node.proposed[2]) <= MAX_ENTRY_BYTES
+    assert node.gatherer.has_waiting
+
+
+def test_an_entry_may_be_filled_to_the_last_byte():
+    node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)))
+    for session in (1, 2, 3, 4):
+        node.send(session, 1, bytes(10))
+    assert len(node.proposed) == 2
+    node.send(5, 1, b"")
+    assert len(node.proposed[2]) == ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)
+
+
+def test_while_full_entries_are_under_way_commands_wait_for_all_but_one():
+    node = Node(limits=GatheringLimits(GroupingLimits(crowd=100), large_bytes=100, entry_bytes=200))
+    for session in range(1, 12):
+        node.send(session, 1, bytes(30))
+    assert len(node.under_way) > 3
+    while len(node.under_way) > 2:
+        node.commit()
+        assert node.gatherer.has_waiting
+    node.commit()
+    assert not node.gatherer.has_waiting
+
+
+def test_an_entry_that_must_not_overtake_commands_sends_them_before():
+    node = Node()
+    node.gatherer.send_waiting()
+    assert node.proposed == []
+    for session in (1, 2, 3, 4):
+        node.send(session, 1)
+    node.gatherer.send_waiting()
+    assert node.proposed[2:] == [gathered((3, 1), (4, 1))]
+
+
+def test_the_number_of_commands_without_an_outcome_is_bounded():
+    node = Node(limits=GatheringLimits(commands=5))
+    for session in range(1, 7):
+        node.send(session, 1)
+    assert isinstance(node.told[6, 1], Failure)
+    assert isinstance(node.told[6, 1].error, BusyError)
+    node.send(7, 1, LARGE)
+    assert len(node.proposed) == 3, "large commands are bounded by the engine"
+    node.commit()
+    node.send(6, 2)
+    assert (6, 2) not in node.told
+
+
+# --- levels ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("level", [0, 1])
+def test_below_level_2_every_command_has_an_entry_of_its_own(level):
+    node = Node(level)
+    assert [node.send(session, 1) for session in range(1, 20)] == node.proposed
+
+
+def test_when_the_level_is_raised_the_entries_before_do_not_count():
+    node = Node(1)
+    for session in (1, 2, 3):
+        node.send(session, 1)
+    node.raise_to(2)
+    for session in (1, 2, 3, 4):
+        node.send(session, 2)
+    assert len(node.proposed) == 5
+    for _ in range(4):
+        node.commit()
+    assert node.proposed[5:] == [gathered((3, 2), (4, 2))]
+
+
+# --- failures -------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("error", [NotLeaderError(), BusyError(), UnknownOutcomeError(), StoppedError()])
+def test_the_error_of_an_entry_reaches_each_of_its_commands(error):
+    node = Node()
+    for session in (1, 2, 3, 4):
+        node.send(session, 1)
+    node.commit()
+    node.commit()
+    node.fail(error)
+    assert node.told[3, 1] == node.told[4, 1] == Failure(error)
+
+
+def test_what_waits_when_leadership_is_lost_is_refused_by_the_engine():
+    """The entries under way may still take effect; what has waited never does."""
+    node = Node()
+    for session in (1, 2, 3, 4):
+        node.send(session, 1)
+    node.fail(UnknownOutcomeError())
+    node.fail(UnknownOutcomeError())
+    node.fail(NotLeaderError())
+    errors = [type(node.told[session, 1].error) for session in (1, 2, 3, 4)]
+    assert errors == [UnknownOutcomeError, UnknownOutcomeError, NotLeaderError, NotLeaderError]
+    node.send(1, 2)
+    assert len(node.under_way) == 1
+
+
+def test_a_node_that_stops_leaves_nothing_waiting():
+    node = Node()
+    for sequence in range(1, 6):
+        node.send(1, sequence)
+    node.refusal = StoppedError()
+    while node.under_way:
+        node.fail(UnknownOutcomeError())
+    errors = [type(node.told[1, sequence].error) for sequence in range(1, 6)]
+    assert errors == [UnknownOutcomeError] * 2 + [StoppedError] * 3
+    node.send(1, 6)
+    assert isinstance(node.told[1, 6], Failure)
+
+
+def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait():
+    node = Node()
+    for session in (1, 2, 3):
+        node.send(session, 1)
+    node.gatherer.propose(SessionCommand(4, 1, 0, b"x"), lambda _: None)
+    data, done = node.under_way.popleft()
+    outcome = node.apply(data)
+    original = node.told
+
+    class Answering(dict):
+        def __setitem__(self, key, value):
+            original[key] = value
+            if key == (1, 1):
+                node.send(3, 2)
+
+    node.told = Answering()
+    done(outcome)
+    assert node.proposed[2:] == [gathered((3, 1), (4, 1), (3, 2))]
+
+
+# --- any course -----------------------------------------------------------------------------
+
+
+@given(st.integers(0, 2**32))
+def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
+    random = Random(seed)
+    grouping = GroupingLimits(groups=random.randrange(1, 4), crowd=random.choice([3, 100]))
+    limits = GatheringLimits(grouping, random.choice([20, 100]), random.choice([200, 500]))
+    node = Node(random.choice([1, 2]), limits)
+    last = dict.fromkeys(range(1, 6), 0)
+    payloads = {}
+    for _ in range(100):
+        chance = random.random()
+        if chance < 0.7:
+            session = random.choice(list(last))
+            last[session] += 1
+            payloads[session, last[session]] = payload = random.randbytes(random.randrange(limits.large_bytes + 20))
+            node.arrive(session, last[session], payload)
+        elif node.under_way:
+            node.commit()
+        elif chance > 0.95:
+            node.raise_to(2)
+        if random.random() < 0.7:
+            node.end_turn()
+        if node.loop.after_pause and random.random() < 0.3:
+            node.loop.end_pause(random.choice([0, 1]))
+        is_full = len(node.under_way) >= (grouping.groups if grouping.crowd > len(last) else 1)
+        assert node.gatherer.has_waiting <= bool(is_full or node.loop.at_end_of_turn or node.loop.after_pause)
+    node.end_turn()
+    while node.under_way or node.loop.after_pause:
+        (node.commit if node.under_way else node.loop.end_pause)()
+    assert node.told.keys() == payloads.keys()
+    assert {key: decode_answer(outcome.result).payload for key, outcome in node.told.items()} == payloads
+    assert all(len(data) <= limits.entry_bytes for data in node.proposed)

@@ -1,0 +1,55 @@
+"""Reads of a follower share questions to the leader, but none that was sent before they came."""
+
+from __future__ import annotations
+
+from matchengine.errors import NotLeaderError
+from matchengine.replication.contracts.backend import Failure
+from matchengine.replication.ingress.shared_reads import SharedReads
+
+
+class Follower:
+    def __init__(self):
+        self.questions, self.answers = [], {}
+        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)))
+
+    def read(self, address, *names):
+        for name in names:
+            self.reads.add(address, lambda result, name=name: self.answers.setdefault(name, []).append(result))
+
+    def answer(self, number, result):
+        self.questions[number][1](result)
+
+    @property
+    def asked(self):
+        return [address for address, _ in self.questions]
+
+
+def test_reads_that_come_during_a_question_share_the_next_one():
+    follower = Follower()
+    follower.read("a", 1, 2, 3)
+    assert follower.asked == ["a"]
+    follower.answer(0, 7)
+    assert (follower.answers, follower.asked) == ({1: [7]}, ["a", "a"])
+    follower.answer(1, 9)
+    assert (follower.answers, follower.asked) == ({1: [7], 2: [9], 3: [9]}, ["a", "a"])
+    follower.read("a", 4)
+    assert len(follower.asked) == 3
+
+
+def test_a_failure_is_told_only_to_the_reads_of_its_question():
+    follower, failure = Follower(), Failure(NotLeaderError())
+    follower.read("a", 1, 2)
+    follower.answer(0, failure)
+    follower.answer(1, 9)
+    assert follower.answers == {1: [failure], 2: [9]}
+
+
+def test_a_new_leader_is_asked_at_once_and_the_former_one_not_again():
+    follower = Follower()
+    follower.read("a", 1, 2)
+    follower.read("b", 3, 4)
+    follower.answer(0, 7)
+    assert follower.asked == ["a", "b"]
+    follower.answer(1, 8)
+    follower.answer(2, 9)
+    assert (follower.answers, follower.asked) == ({1: [7], 2: [8], 3: [8], 4: [9]}, ["a", "b", "b"])

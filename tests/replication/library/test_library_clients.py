@@ -1,0 +1,227 @@
+"""What clients say when they are used in the wrong way, and that a mistake costs neither time nor the session."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import threading
+from decimal import Decimal
+
+import pytest
+from library_nodes import Words
+
+import matchengine
+from matchengine import (
+    BUY,
+    Client,
+    ExchangeClient,
+    ExchangeReader,
+    MachineClient,
+    NoLeaderError,
+    RefusedError,
+    RejectedError,
+    sync,
+)
+from matchengine.replication.client.client import MAX_COMMAND_BYTES
+from matchengine.replication.server import machine as service
+
+pytestmark = pytest.mark.integration
+
+SOMEWHERE = "127.0.0.1:1"
+
+
+class Echo:
+    """Answers with the command; cannot answer the query ``gone``."""
+
+    def apply(self, entries):
+        return [entry.data for entry in entries]
+
+    def snapshot(self):
+        return iter(())
+
+    def restore(self, chunks):
+        pass
+
+    def query(self, request):
+        return {b"there": b"yes"}[request]
+
+
+def test_a_command_too_large_for_an_entry_costs_nothing(play):
+    assert MAX_COMMAND_BYTES == service.MAX_COMMAND_BYTES
+
+    async def scenario(cluster):
+        async with cluster.make("a", Echo()) as node, node.client() as client:
+            with pytest.raises(RefusedError, match=f"command: {MAX_COMMAND_BYTES + 1} bytes are above the limit"):
+                await client.apply(bytes(MAX_COMMAND_BYTES + 1))
+            assert await client.apply(bytes(MAX_COMMAND_BYTES)) == bytes(MAX_COMMAND_BYTES)
+
+    play(scenario)
+
+
+def test_a_query_that_fails_is_told_at_once(play, caplog):
+    async def scenario(cluster):
+        async with cluster.make("a", Echo()) as node, node.client(timeout_s=600) as client:
+            with pytest.raises(RefusedError, match="Echo raised KeyError: b'gone'"):
+                await client.query(b"gone")
+            assert await client.query(b"there") == b"yes"
+
+    play(scenario)
+    assert "Echo.query failed" in caplog.text
+
+
+def test_a_client_that_is_not_open_says_so():
+    async def scenario():
+        client = Client(SOMEWHERE)
+        for call in (client.apply, client.submit, client.query):
+            with pytest.raises(RefusedError, match="the client is not open; use it with `async with`"):
+                await call(b"x")
+
+    asyncio.run(scenario())
+
+
+def test_a_client_belongs_to_one_event_loop(play):
+    clients = []
+
+    async def scenario(cluster):
+        async with cluster.make("a", Echo()) as node:
+            client = node.client()
+            await client.open()
+            clients.append(client)
+            assert await client.apply(b"x") == b"x"
+            await client.close()
+
+    play(scenario)
+
+    async def again(use):
+        with pytest.raises(RefusedError, match="opened in another event loop"):
+            await use
+
+    asyncio.run(again(clients[0].apply(b"x")))
+    asyncio.run(again(clients[0].open()))
+
+
+def test_who_finds_no_leader_hears_why(play):
+    async def scenario(cluster):
+        async with cluster.make("a", Echo(), listen="") as node:
+            with pytest.raises(NoLeaderError, match="belongs to no cluster yet; bootstrap it, or add it to a cluster"):
+                await node.client(timeout_s=0.1).open()
+
+    play(scenario)
+
+    async def nobody():
+        with pytest.raises(NoLeaderError, match=f"{SOMEWHERE} does not answer"):
+            await Client(SOMEWHERE, timeout_s=0.1).open()
+
+    asyncio.run(nobody())
+
+
+def test_prices_are_strings():
+    async def scenario():
+        client = ExchangeClient(SOMEWHERE)
+        with pytest.raises(TypeError, match=r"price: Decimal\('1.5'\) is Decimal, not a decimal string"):
+            await client.new_order("ACME", BUY, "1", Decimal("1.5"), cl_ord_id=1)
+        with pytest.raises(TypeError, match=r"quantity: 1 is int"):
+            await ExchangeReader(SOMEWHERE).quote("ACME", BUY, 1)
+
+    asyncio.run(scenario())
+
+
+# --- without async -------------------------------------------------------------------------
+
+
+def methods(kind):
+    own = {name for name, _ in inspect.getmembers(kind, callable) if not name.startswith("_")}
+    # The others call the first one.  The second one is for gateways, which have an event loop.
+    return own - {"check", "shared_reports"}
+
+
+@pytest.mark.parametrize("name", sync.__all__)
+def test_the_synchronous_client_has_the_same_methods_with_the_same_arguments(name):
+    plain, blocking = getattr(matchengine, name), getattr(sync, name)
+    assert methods(blocking) - {"open"} == methods(plain) - {"open"}
+    for method in methods(plain):
+        first, second = (inspect.signature(getattr(kind, method)).parameters for kind in (plain, blocking))
+        assert list(first) == list(second)
+
+
+def test_a_script_needs_no_event_loop(play):
+    def script(address):
+        with sync.MachineClient(Words, address) as client:
+            assert [client.apply("x"), client.apply("x")] == [1, 2]
+            assert client.query(Words.count, "x") == 2
+            with pytest.raises(RejectedError):
+                client.apply("")
+        with sync.Client(address) as client:
+            assert client.apply(b'"x"') == b"+3"
+            assert client.submit(b'"x"').result() == b"+4"
+            assert list(client.slices(b'"x"')) == [b"+5"]
+        with pytest.raises(RefusedError, match="the client is not open; use it with `with`"):
+            client.apply(b"x")
+        with pytest.raises(RefusedError, match="a client opens only once"):
+            client.open()
+
+    async def scenario(cluster):
+        async with cluster.make("a"):
+            await asyncio.to_thread(script, cluster.addresses[0])
+
+    play(scenario)
+    assert "matchengine-sync" not in {thread.name for thread in threading.enumerate()}
+
+
+def test_a_callback_on_the_clients_own_thread_does_not_wait_for_it():
+    client = sync.Client("127.0.0.1:1")
+    client._loop = asyncio.new_event_loop()
+    client._thread = threading.current_thread()
+    try:
+        with pytest.raises(RefusedError, match="own thread"):
+            client.apply(b"x")
+    finally:
+        client._loop.close()
+
+
+class Numbers:
+    """An asynchronous client that needs no cluster."""
+
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *_error):
+        pass
+
+    async def count(self):
+        for number in range(9):
+            yield number
+
+
+class BlockingNumbers(sync._Blocking):
+    """The same without ``async``."""
+
+    count = sync._iterating(Numbers.count)
+
+
+def test_an_iterator_may_outlive_its_client():
+    with BlockingNumbers(Numbers()) as client:
+        numbers = client.count()
+        assert next(numbers) == 0
+    numbers.close()
+
+
+def test_a_client_that_another_thread_closes_says_so(monkeypatch):
+    client, this = BlockingNumbers(Numbers()), threading.current_thread()
+    client.open()
+
+    def close_meanwhile():
+        monkeypatch.undo()
+        client.close()
+        return this
+
+    monkeypatch.setattr(sync.threading, "current_thread", close_meanwhile)
+    with pytest.raises(RefusedError, match="not open"):
+        next(client.count())
+
+
+def test_a_client_that_cannot_open_leaves_no_thread():
+    with pytest.raises(NoLeaderError):
+        sync.MachineClient(Words, SOMEWHERE, timeout_s=0.1).open()
+    assert "matchengine-sync" not in {thread.name for thread in threading.enumerate()}
+    assert MachineClient.query.__doc__

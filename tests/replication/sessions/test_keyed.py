@@ -1,0 +1,113 @@
+"""Commands with an idempotency key take effect once, in whichever session, and however much has been forgotten."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from journal import GatheringLog, Journal
+
+from matchengine.replication.contracts.levels import KEYED_COMMANDS
+from matchengine.replication.sessions import (
+    SessionCommand,
+    SessionLimits,
+    SessionMachine,
+    SessionStatus,
+    compressed_envelope,
+)
+from matchengine.replication.sessions.keyed import KEPT_NS, KEY_BYTES, IdempotencyKey, with_key
+
+SECOND = 10**9
+NOON = 1_800_000_000 * SECOND
+#: Room for three keys.
+SMALL = SessionLimits(first_answer_bytes=100, first_answers_bytes=1000)
+
+
+class Gateways(GatheringLog):
+    """Each command comes in a session of its own."""
+
+    level = KEYED_COMMANDS
+
+    def keyed(self, request, made_ns=NOON):
+        key = IdempotencyKey(request[:KEY_BYTES].ljust(KEY_BYTES), made_ns)
+        return with_key(SessionCommand(self.open(), 1, 0, request), key)
+
+    def send(self, request, made_ns=NOON, at=NOON):
+        return self.put(self.keyed(request, made_ns).envelope(), at)
+
+
+class InSteps(Journal):
+    def begin(self, entry):
+        steps = iter([None, tuple(self.apply([entry]))])
+        return type("Execution", (), {"step": steps.__next__})()
+
+
+def test_a_repetition_gets_the_first_answer_in_every_envelope():
+    log, request = Gateways(), b"buy" * 2000
+    first, second = log.put_all(log.keyed(request), log.keyed(request))
+    assert first == second == log.put(compressed_envelope(log.keyed(request))) == log.send(request)
+    assert (first.payload, log.journal.seen) == (b"1:" + request, [request])
+
+
+def test_an_answer_that_took_several_steps_is_kept():
+    log = Gateways()
+    snapshot, log.journal = log.machine.snapshot(), InSteps()
+    log.machine = SessionMachine(log.journal)
+    log.machine.restore(snapshot)
+    assert log.send(b"buy") == log.send(b"buy")
+    assert log.journal.seen == [b"buy"]
+
+
+@pytest.mark.parametrize(("later_ns", "status"), [(KEPT_NS, SessionStatus.OK), (KEPT_NS + 1, SessionStatus.FORGOTTEN)])
+def test_a_key_is_kept_for_a_time_and_refused_afterwards(later_ns, status):
+    log = Gateways()
+    log.send(b"buy")
+    log.send(b"sell", NOON + later_ns, NOON + later_ns)
+    log.restart()
+    repeated = log.keyed(b"buy")
+    assert log.put(repeated.envelope()).status is status
+    assert log.command(repeated.session_id, 2, b"next").payload == b"3:next", "its session goes on"
+
+
+def test_a_large_answer_displaces_no_others():
+    log = Gateways(SMALL)
+    first = log.send(b"buy")
+    assert log.send(b"sweep" * 1000).payload.endswith(b"sweep")
+    assert (log.send(b"sweep" * 1000).status, log.send(b"buy")) == (SessionStatus.FORGOTTEN, first)
+
+
+def test_a_gateway_whose_clock_is_ahead_does_not_lock_out_the_others():
+    log, later = Gateways(), NOON + 2 * KEPT_NS
+    log.send(b"next year", NOON + 365 * 86_400 * SECOND)
+    assert [log.send(request, later, later).payload for request in (b"a", b"b")] == [b"2:a", b"3:b"]
+
+
+def test_below_the_level_a_key_is_part_of_the_command():
+    """As for programs that know no keys."""
+    log = GatheringLog()
+    command = with_key(SessionCommand(log.open(), 1, 0, b"buy"), IdempotencyKey(bytes(KEY_BYTES), NOON))
+    log.put(command.envelope())
+    assert log.journal.seen == [command.payload]
+
+
+@settings(max_examples=100)
+@given(st.lists(st.tuples(st.integers(0, 7), st.sampled_from([0, 1, 50, -100]), st.booleans()), max_size=25))
+def test_no_request_is_executed_twice(steps):
+    """One replica is restored from snapshots now and then, and the leaders' clocks go both ways."""
+    steady, restarted = Gateways(SMALL), Gateways(SMALL)
+    now_ns, made, firsts = NOON, {}, {}
+    for number, seconds, restarts in steps:
+        now_ns += seconds * SECOND
+        request = b"%d" % number
+        is_latest = all(made_ns < now_ns for made_ns in made.values()) and request not in made
+        made_ns = made.setdefault(request, now_ns)
+        answer = steady.send(request, made_ns, now_ns)
+        assert answer == restarted.send(request, made_ns, now_ns)
+        if answer.status is SessionStatus.OK:
+            assert answer == firsts.setdefault(request, answer)
+        else:
+            assert (answer.status, is_latest) == (SessionStatus.FORGOTTEN, False)
+        assert steady.journal.seen == list(firsts)
+        if restarts:
+            restarted.restart()
+    snapshot = b"".join(steady.machine.snapshot())
+    assert snapshot == b"".join(restarted.machine.snapshot())
+    assert sum(request.ljust(KEY_BYTES) in snapshot for request in firsts) <= 3

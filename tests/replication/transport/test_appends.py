@@ -1,0 +1,116 @@
+"""The stream of requests to one peer, on a clock that the test turns."""
+
+from __future__ import annotations
+
+import asyncio
+
+from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse
+from matchengine.replication.transport.appends import Appender
+from matchengine.replication.transport.pending import Pending
+from matchengine.replication.transport.reachability import Reachability
+from matchengine.replication.transport.wire import make_header
+
+DEADLINE_S = 10
+
+
+class Clock:
+    """The parts of a loop that an appender uses; it has one timer at a time."""
+
+    def __init__(self):
+        self.now = 0.0
+        self.create_task = asyncio.get_running_loop().create_task
+        self.timer = None
+
+    def time(self):
+        return self.now
+
+    def call_at(self, when, callback):
+        self.timer = (when, callback)
+        return self
+
+    def cancel(self):
+        self.timer = None
+
+    def turn(self, now):
+        while self.timer is not None and self.timer[0] <= now:
+            self.now, callback = self.timer
+            self.timer = None
+            callback()
+        self.now = now
+
+
+class Peer:
+    """Answers the first request at once, and those of the stream when the test says so."""
+
+    def __init__(self):
+        self.requests, self.answers = asyncio.Queue(), asyncio.Queue()
+        self.cancelled = False
+        self.write, self.read = self.requests.put, self.answers.get
+
+    async def AppendEntries(self, _request, **_):
+        return AppendEntriesResponse(1, 0, True)
+
+    def AppendEntriesPipeline(self):
+        return self
+
+    def cancel(self):
+        self.cancelled = True
+
+
+class Result:
+    """Sends a request; ``done`` has the time of its answer."""
+
+    def __init__(self, appender, clock):
+        self.done = asyncio.get_running_loop().create_future()
+        self._clock = clock
+        appender.send(Pending(AppendEntries(1), self, clock.now))
+
+    def answered(self, _response):
+        self.done.set_result(self._clock.now)
+
+    def unanswered(self, *, too_old=False):
+        self.done.set_result("unanswered")
+
+
+async def streaming(peer, clock):
+    """An appender whose first request has been answered."""
+    reachability = Reachability("n2", "n2:1", DEADLINE_S, clock.time)
+    appender = Appender(peer, make_header("n1", "n1:1"), lambda _, message: message, reachability, DEADLINE_S, clock)
+    await Result(appender, clock).done
+    return appender
+
+
+async def test_a_quiet_stream_has_a_timer_only_while_a_request_waits():
+    clock, peer = Clock(), Peer()
+    appender = await streaming(peer, clock)
+    for now, keeps_timer in ((0.04, True), (0.44, False)):
+        clock.turn(now)
+        result = Result(appender, clock)
+        await peer.requests.get()
+        peer.answers.put_nowait(AppendEntriesResponse(1, 0, True))
+        await result.done
+        assert (clock.timer is not None) is keeps_timer
+    Result(appender, clock)
+    await peer.requests.get()
+    clock.turn(11)
+    assert peer.cancelled
+    await appender.close()
+
+
+async def test_a_stream_ends_when_answers_stop_not_when_many_requests_take_long():
+    """Otherwise a follower on a slow connection gets the same megabytes again and again."""
+    clock, peer = Clock(), Peer()
+    appender = await streaming(peer, clock)
+    results = [Result(appender, clock) for _ in range(4)]
+    for _ in results:
+        await peer.requests.get()
+    for result, now in zip(results[:3], (9, 18, 27), strict=True):
+        clock.turn(now)
+        peer.answers.put_nowait(AppendEntriesResponse(1, 0, True))
+        assert await result.done == now
+    clock.turn(36)
+    assert not peer.cancelled
+    clock.turn(38)
+    assert peer.cancelled
+    await appender.close()
+    assert await results[3].done == "unanswered"

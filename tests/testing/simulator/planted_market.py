@@ -1,0 +1,41 @@
+"""Bugs in what the operator of the exchange does: grants of accounts, and instruments that are changed or delisted."""
+
+from __future__ import annotations
+
+from planting import F, Planted, edited, like, never, nothing, replaced, steady
+
+from matchengine.exchange.grants import Grants
+from matchengine.exchange.instruments import ratios
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.contracts.levels import GATHERED_COMMANDS
+from matchengine.venue.feeds.succession import has_ended
+
+#: The exchange has all that it can do from the first seconds on.
+trading = like(steady, library_levels=(GATHERED_COMMANDS,))
+
+MARKET = (
+    # --- grants ---
+    Planted("only the first account of a range is revoked", "", "granted accounts",
+            edited(Grants.execute, {
+                "_joined(_others(before) + named)":
+                "_joined(_others(before) + [(first, first) for first, _ in named])"}),
+            (F.KILL,), habits=trading, seed=23),
+    Planted("traders may not act for the last account of a grant", "", "granted accounts",
+            edited(Grants.covers, {"last <= ranges[at - 1][1]": "last < ranges[at - 1][1]"}),
+            (F.KILL,), habits=trading, seed=1),
+    Planted("a batch is refused by its first account", "", "granted accounts",
+            edited(Grants._screened_records, {
+                "not self.covers(trader, account, account)}":
+                "not self.covers(trader, account, account)} & {int.from_bytes(orders[8:12], 'little')}"}),
+            (F.KILL,), habits=trading),
+    # --- instruments ---
+    Planted("an instrument is delisted with its orders", "", "listed instruments",
+            replaced(MatchingEngine, "_has_orders", never), (F.KILL,), habits=trading, seed=10),
+    Planted("positions keep their numbers when the lot changes", "", "listed instruments",
+            edited(ratios, {"Unit.LOTS: lot": "Unit.LOTS: (1, 1)"}), (F.KILL,), habits=trading, seed=9),
+    Planted("the sequence begins anew when a symbol is listed again", "", "feeds",
+            replaced(MatchingEngine, "_continue_sequence", nothing), (F.KILL,), habits=trading, seed=9),
+    Planted("followers leave a delisted instrument before its end", "", "feeds",
+            edited(has_ended, {" and sequence >= engine.book_sequence(instrument)": ""}),
+            (F.KILL,), habits=trading, seed=18),
+)  # fmt: skip

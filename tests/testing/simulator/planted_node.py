@@ -1,0 +1,200 @@
+"""Subtle bugs of a node around its core: its machine, its files, its sessions, and the clients of these."""
+
+from __future__ import annotations
+
+from planting import (
+    ELECTIONS,
+    F,
+    Planted,
+    around,
+    crowded,
+    edited,
+    hasty,
+    hasty_short,
+    like,
+    nothing,
+    replaced,
+    several,
+    slow_disks,
+    steady,
+    steady_short,
+    steady_tiny,
+)
+from plants import go_on_in_a_new_session, read_what_is_here
+
+from matchengine.exchange.matching_engine import MatchingEngine, _load_settings
+from matchengine.replication.client.command_queue import CommandQueue
+from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.ingress import linearizable_read
+from matchengine.replication.ingress.session_expiry import SessionExpiry
+from matchengine.replication.ingress.shared_reads import SharedReads
+from matchengine.replication.replica.applier import Applier
+from matchengine.replication.replica.replica import Replica
+from matchengine.replication.sessions import snapshot
+from matchengine.replication.sessions.bounded import BoundedTable
+from matchengine.replication.sessions.machine import SessionMachine
+from matchengine.replication.sessions.table import Session, SessionTable
+from matchengine.replication.storage.log import SegmentedLog
+from matchengine.replication.storage.stable import StableFile
+from matchengine.replication.storage.storage import Storage
+from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.venue.feeds.feed import Feed
+from matchengine.venue.feeds.feeds import Feeds
+from matchengine.venue.feeds.history import History
+
+#: Frames of several entries, and syncs of several frames.
+many_frames = like(crowded, frame_bytes=300, disk_latency=(5 * MS, 60 * MS))
+#: A client that rests for longer than its session may be idle, if it were not for its keep-alives.
+sleepy = like(sleeps=True, think_us=2 * SECOND, session_idle_us=20 * SECOND, learners=0)
+
+NODE = (
+    # --- the node and its machine ---
+    Planted("a node reads before it has applied the read index", "thesis 6.4", "linearizable reads",
+            replaced(linearizable_read, "wait_readable", read_what_is_here), ELECTIONS, habits=steady),
+    Planted("a follower's read joins the question that is under way", "thesis 6.4", "linearizable reads",
+            edited(SharedReads._send, {"self._send(leader_address)":
+                                       "reads.extend(self._waiting); self._waiting = []"}),
+            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=like(steady, think_us=5000), seed=7),
+    Planted("answered calls are kept", "", "bounded memory",
+            edited(Replica._respond, {"self._calls.pop(respond.token)": "self._calls[respond.token]"}),
+            ELECTIONS, habits=steady),
+    Planted("who proposed an entry is told what took its place", "", "unexpected error",
+            several(edited(Replica._change_soft_state, {"if lost:": "if False:"}),
+                    edited(Replica._settle, {"waiter.term == entry.term": "True"})),
+            (F.SUCCESSION,), habits=steady, seed=1),
+    Planted("a read does not wait for the machine", "thesis 6.4", "linearizable reads",
+            edited(Applier.wait_applied, {"self.applied >= index and ": ""}),
+            (F.SUCCESSION,), habits=steady),
+    Planted("a read sees the half of a command", "", "linearizable reads",
+            several(edited(Applier._tell_applied, {"if self.is_readable:": "if True:"}),
+                    edited(Applier.wait_applied, {" and self.is_readable": ""}),
+                    edited(Replica.machine_is_readable, {"self._applier.is_readable": "not self._applier.restoring"})),
+            (F.SUCCESSION,), habits=steady),
+    Planted("a snapshot has the half of a command", "", "state-machine safety",
+            edited(Applier._begin_snapshot, {"not self.is_readable": "self.restoring"}),
+            (F.SUCCESSION,), habits=steady_short, seed=6),
+    Planted("entries are applied while a snapshot is captured", "", "state-machine safety",
+            edited(Applier._stands_still, {"self.restoring or self._capturing or": "self.restoring or"}),
+            (F.SUCCESSION,), habits=steady_short, seed=4),
+    Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
+            edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
+            habits=steady_tiny, seed=20),
+    Planted("a snapshot has the term of the first entry of its last batch", "", "durability",
+            edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), habits=steady_short,
+            seed=10),
+    Planted("the members of a restored snapshot are not noted", "", "members of the log",
+            edited(Applier._stand_at, {
+                "self._configuration = meta.configuration": "pass",
+                "self._configuration_index = meta.configuration_index": "pass"}),
+            (F.AMBUSH, F.MEMBERSHIP, F.PARTITION, F.SNAPSHOT), habits=hasty_short, seed=4),
+    Planted("a snapshot that is asked for during a restore is not answered", "", "progress",
+            edited(Applier._start_restore, {
+                "self._answer_asked(meta)": "pass", "self._snapshot_if_due()": "pass"}),
+            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=8),
+    # --- files ---
+    Planted("the first of several records of the vote is written", "", "durability",
+            edited(Storage.perform, {"states[-1]": "states[0]"}), (F.SUCCESSION, F.AMBUSH), 5, habits=slow_disks,
+            seed=7),
+    Planted("a log that conflicts with a snapshot is kept at the start", "", "durability",
+            edited(Storage._log_contains, {".term == snapshot.term": " is not None"}),
+            (F.SUCCESSION,), habits=steady_tiny, seed=11),
+    Planted("one sync for several frames", "", "clear stop",
+            edited(SegmentedLog._write, {
+                "self._fs.fdatasync(self._handle)":
+                "if batch[-1] is not self._pending[-1]:\n        return\n    self._fs.fdatasync(self._handle)"}),
+            (F.POWER, F.KILL), habits=many_frames, seed=2),
+    Planted("the end of the log is recorded before it is synced", "", "clear stop",
+            edited(SegmentedLog._write, {
+                "self._end.note(batch[-1].index, batch[-1].term)": "pass",
+                "self._fs.fdatasync(self._handle)":
+                "self._end.note(batch[-1].index, batch[-1].term)\n    self._fs.fdatasync(self._handle)"}),
+            (F.POWER,), habits=like(crowded, fault_gap_us=150 * MS)),
+    Planted("the end of the log is moved back after the log is cut", "", "clear stop",
+            edited(SegmentedLog.truncate_from, {
+                "self._settle(max(index, self.first_index) - 1)": "pass",
+                "self._open_handle()": "self._open_handle()\n        self._settle(index - 1)"}),
+            (F.SUCCESSION, F.POWER), habits=steady, seed=4),
+    Planted("the log loses a segment that no snapshot covers", "", "clear stop",
+            edited(SegmentedLog.compact_to, {"[0].last <= index": "[0].first <= index"}),
+            (F.SUCCESSION,), habits=like(steady_short, think_us=20 * MS)),
+    Planted("the name of the vote's file is not synced", "ALICE, OSDI 2014", "clear stop",
+            edited(StableFile.save, {
+                "replace_file(self._fs, self._path, encode(state))":
+                "other = self._path.with_name('next')\n        replace_file(self._fs, other, encode(state))\n"
+                "        self._fs.rename(other, self._path)"}),
+            (F.POWER,), habits=like(fault_gap_us=400 * MS)),
+    # --- sessions ---
+    Planted("a gap in the numbers of a session is accepted", "", "acknowledged commands kept",
+            edited(SessionTable.admit, {"sequence != session.last + 1": "False"}), (F.SUCCESSION,), habits=steady),
+    Planted("an acknowledgement takes one answer too many", "", "progress",
+            edited(Session.acknowledge, {"self.acknowledged < sequence": "self.acknowledged <= sequence"}),
+            (F.SUCCESSION,), habits=steady, seed=1),
+    Planted("a session that ends leaves its bytes behind", "", "held answers",
+            edited(SessionTable.close, {"self.answer_bytes -= session.answer_bytes": "pass"}),
+            (F.SUCCESSION,), habits=like(steady, session_idle_us=SECOND), seed=2),
+    Planted("what sessions held before a feature level is not counted", "", "held answers",
+            edited(BoundedTable.adopt, {"self.answer_bytes = table.answer_bytes": "pass"}),
+            (F.SUCCESSION,), habits=steady, seed=8),
+    Planted("what sessions held is not counted after a restore", "", "held answers",
+            edited(snapshot._read_sessions, {
+                "sum(session.answer_bytes for session in table.sessions.values())": "0"}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    Planted("a keep-alive does not count", "", "living sessions",
+            edited(SessionTable.keep_alive, {"session.last_entry = index": "pass"}),
+            (), 1, 12000, habits=sleepy, seed=21),
+    Planted("a session that was used meanwhile expires", "", "living sessions",
+            edited(BoundedTable.expire_sessions, {" and session.last_entry == each.entry": ""}),
+            (), 1, habits=like(session_idle_us=SECOND, think_us=SECOND, learners=0, disk_latency=(20 * MS, 250 * MS)),
+            seed=1),
+    Planted("the time of the log is not restored", "", "state-machine safety",
+            edited(snapshot.SessionSnapshotReader.read_into.__wrapped__, {"table.now = self._now": "pass"}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    Planted("the last entry of a session is not restored", "", "state-machine safety",
+            edited(snapshot._read_bounded, {"session.last_entry = record.last_entry": "pass"}),
+            (F.SUCCESSION,), habits=steady_short, seed=3),
+    Planted("the feature levels of a snapshot are ignored", "", "state-machine safety",
+            edited(SessionMachine.restore, {"self.levels = levels": "pass"}), (F.SUCCESSION,), habits=steady_short,
+            seed=19),
+    Planted("why sessions ended is missing from the snapshot", "", "state-machine safety",
+            edited(snapshot.snapshot_chunks, {
+                "list(table.endings.values()) if isinstance(table, BoundedTable) else []": "[]"}),
+            (F.SUCCESSION, F.KILL), seed=7,
+            habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(1, 2))),
+    Planted("no session ends because it is idle", "", "idle sessions end",
+            replaced(SessionExpiry, "expire", nothing), (F.LOSS, F.KILL), steps=3000,
+            habits=like(hasty, session_idle_us=2 * SECOND), seed=4),
+    # --- the exchange ---
+    Planted("exchange time is not restored", "", "state-machine safety",
+            edited(MatchingEngine.restore, {"reader.time,": "self._time,"}), (F.SUCCESSION,), habits=steady_short,
+            seed=1),
+    Planted("trades are counted anew after a restore", "", "state-machine safety",
+            edited(MatchingEngine.restore, {"reader.last_order_id, reader.last_trade_id": "reader.last_order_id, 0"}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    Planted("restored orders do not end", "", "state-machine safety",
+            edited(MatchingEngine.restore, {"kernel.load_endings(block)": "pass"}), (F.SUCCESSION,),
+            habits=steady_short, seed=1),
+    Planted("the rules of instruments are not restored", "", "clear stop",
+            edited(_load_settings, {"kernel.load_rules(reader.rules())": "reader.rules()"}), (F.SUCCESSION,),
+            habits=steady_short, seed=3),
+    Planted("cancellations at a later time are not restored", "", "state-machine safety",
+            edited(_load_settings, {"kernel.load_timers(reader.timers())": "reader.timers()"}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    # --- feeds ---
+    Planted("a feed repeats what a subscriber knows", "", "feeds",
+            edited(Feed.since, {"self._behind(first)": "self._behind(max(0, first - 1))"}),
+            (F.KILL,), habits=steady),
+    Planted("a resumed feed leaves out a batch", "", "feeds",
+            edited(Feeds.reach_back, {"if feed.number in parts:": "if feed.number in parts and read:"}),
+            (F.KILL,), habits=steady, seed=1),
+    Planted("a feed goes on over a restored snapshot", "", "feeds",
+            edited(History.restored, {"self._is_outdated = True": "pass"}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    # --- clients ---
+    Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
+            around(SessionDriver, "end", go_on_in_a_new_session),
+            (F.PARTITION,), habits=like(hasty, session_idle_us=SECOND, think_us=60 * MS), seed=3),
+    Planted("a client acknowledges what it has only sent", "", "progress",
+            edited(CommandQueue.stream_ended, {
+                "self._written = 0": "self.acknowledged += self._written\n    self._written = 0"}),
+            (F.SUCCESSION, F.KILL), habits=like(steady, think_us=20 * MS), seed=1),
+)  # fmt: skip

@@ -1,0 +1,180 @@
+"""Subtle bugs of the core: each is a slip of one line."""
+
+from __future__ import annotations
+
+from planting import (
+    F,
+    Planted,
+    around,
+    busy,
+    edited,
+    hasty,
+    hasty_short,
+    hasty_tiny,
+    like,
+    long_logs,
+    replaced,
+    several,
+    slow_disks,
+    steady,
+    steady_short,
+    steady_tiny,
+)
+from plants import join_round
+
+from matchengine.replication.raft import follower, quorum, replication
+from matchengine.replication.raft.candidacy import Candidacy
+from matchengine.replication.raft.core import Core
+from matchengine.replication.raft.install import Installer
+from matchengine.replication.raft.leadership import Leadership
+from matchengine.replication.raft.log import RaftLog
+from matchengine.replication.raft.membership import Membership
+from matchengine.replication.raft.outbox import Outbox
+from matchengine.replication.raft.reads import ReadRounds
+from matchengine.replication.raft.writes import Writes
+from matchengine.testing.simulator import ambush, watchdog
+from matchengine.testing.simulator.context import USUAL_WORK
+from matchengine.testing.simulator.timeline import MS
+from matchengine.testing.simulator.world import World
+
+TRAPS = (F.AMBUSH, F.PARTITION, F.KILL)
+CHANGES = (F.AMBUSH, F.MEMBERSHIP, F.PARTITION)
+PAIRS = (F.MEMBERSHIP, F.PARTITION)
+#: Two voters, of which one is removed now and then.
+pair = like(busy, fewest_voters=1, learners=0, fault_gap_us=200 * MS)
+
+
+def narrow(world: World) -> None:
+    """Followers that are behind catch up entry by entry, while snapshots replace what they lack."""
+    long_logs(world)
+    world.burst = 40
+    world.limits |= {
+        "trailing_entries": 0,
+        "max_trailing_bytes": 0,
+        "max_append_entries": 1,
+        "max_inflight_requests": 1,
+        "max_uncommitted_entries": 1000,
+    }
+
+
+def tight(world: World) -> None:
+    """Little may wait for its commit."""
+    busy(world)
+    world.client_count = 1
+    world.limits["max_uncommitted_bytes"] = 5000
+
+
+def one_request(world: World) -> None:
+    busy(world)
+    world.limits["max_inflight_requests"] = 1
+
+
+RAFT = (
+    # --- elections ---
+    Planted("the longer log counts more than the newer one", "thesis 3.6.1", "leader completeness",
+            edited(RaftLog.is_up_to_date, {
+                "(last_term, last_index) >= (self.last_term, self.last_index)":
+                "(last_index, last_term) >= (self.last_index, self.last_term)"}),
+            (F.SUCCESSION,), habits=steady, seed=4),
+    Planted("a candidate counts its own vote before it is durable", "", "election safety",
+            edited(Candidacy.stand, {"self._granted = set()": "self._granted = {core.id}"}),
+            (F.SUCCESSION, F.PAUSE), 5, habits=slow_disks, seed=10),
+    Planted("a candidate asks for votes before its own is durable", "", "durable claims",
+            edited(Candidacy.stand, {"(request, self._vote_write)": "(request, 0)"}), (F.SUCCESSION,), habits=steady),
+    Planted("a candidate does not note its own vote", "", "durable claims",
+            edited(Core.become_candidate, {"self.id)": "'')"}), (F.SUCCESSION,), habits=steady),
+    Planted("a new term is answered in before it is durable", "", "durable claims",
+            edited(Writes.number_of_term, {"return self._term_number": "return 0"}), (F.SUCCESSION,), habits=steady,
+            seed=1),
+    Planted("a vote that answers an older request counts", "", "election safety",
+            edited(Candidacy.vote_answered, {" and request is self._request": ""}),
+            (), steps=2000, habits=like(steady, disk_latency=(100 * MS, 600 * MS)), seed=5),
+    Planted("half of an even number elects", "", "election safety",
+            edited(quorum.majority, {"voters // 2 + 1": "(voters + 1) // 2"}), (F.SUCCESSION,), 4, habits=steady),
+    # --- replication ---
+    Planted("half of an even number commits", "", "real majorities",
+            edited(quorum.reached_by_majority, {"(len(values) - 1) // 2": "len(values) // 2"}),
+            (F.SUCCESSION,), 4, habits=steady),
+    Planted("one entry of an earlier term counts as the leader's own", "figure 8 of the paper", "real majorities",
+            edited(Leadership.__init__, {"(EntryType.NOOP).index": "(EntryType.NOOP).index - 1"}),
+            (F.SUCCESSION,), habits=steady),
+    Planted("entries are cut off behind a shorter append", "thesis 3.5", "lost for a reason",
+            edited(follower._first_conflict, {
+                "entry.index\n    return 0":
+                "entry.index\n    behind = max(prev + len(request.entries), log.commit) + 1\n"
+                "    return behind if behind <= log.last_index else 0"}),
+            (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=2),
+    Planted("entries are compared with the log as it was before its cut", "", "committed in order",
+            edited(follower._receive_entries, {"request.entries, log.last_index)": "request.entries, last)"}),
+            (F.SUCCESSION,), habits=steady, seed=1),
+    Planted("an append beyond the log's end is taken", "thesis 3.5", "durable claims",
+            edited(follower._agrees, {"(term is None and prev < core.log.first_index)": "term is None"}),
+            (F.SUCCESSION,), habits=steady, seed=1),
+    Planted("what was durable counts for what takes its place", "", "durable claims",
+            edited(RaftLog.truncate_from, {"self.durable = min(self.durable, index - 1)": "pass"}),
+            (F.SUCCESSION,), habits=steady, seed=1),
+    Planted("acknowledgements of entries that were replaced are sent", "", "durable claims",
+            edited(Core.truncate_from, {"self.outbox.revoke(index)": "pass"}),
+            (F.SUCCESSION,), 5, habits=steady, seed=4),
+    Planted("a message that waits for a write leaves with the next one", "", "bounded memory",
+            edited(Outbox.release, {"n <= number": "n < number"}), (F.SUCCESSION,), habits=steady),
+    Planted("a lost request keeps its place in the window", "", "progress",
+            edited(Leadership.unanswered, {"progress.returned(request, self._core.now)": "pass"}),
+            (F.LOSS, F.BROKEN_STREAM), steps=4000, habits=like(one_request, hasty, client_count=1), seed=1),
+    Planted("committed entries still count as uncommitted", "", "progress",
+            edited(Leadership._advance_commit, {"self.uncommitted_bytes -= ": ""}), (),
+            1, 1000, habits=tight, seed=1),
+    Planted("a leader waits for ever for a follower that it cannot send a snapshot", "", "steps end",
+            several(
+                edited(replication.replicate, {
+                    "for _ in range(core.config.max_inflight_requests):\n        if not is_due(core, progress):\n"
+                    "            return": "while is_due(core, progress):",
+                    "_or_wait(core, progress)\n            return": "_or_wait(core, progress)\n            continue"}),
+                edited(replication._send_snapshot_or_wait, {"progress.fell_behind()": "pass"}),
+                replaced(watchdog, "_INTERVAL_S", 0.1),
+                # It needs logs of two leaders that the one before them has not seen.
+                replaced(ambush, "_TWO_LEADERS", 1.0)),
+            (F.SUCCESSION,), habits=like(narrow, fault_gap_us=500 * MS, think_us=40 * MS, disk_latency=(MS, 10 * MS)),
+            seed=30),
+    # --- reads ---
+    Planted("a read begins at the applied index", "thesis 6.4", "living sessions",
+            edited(Leadership._begin_reads, {"self._core.log.commit": "self._core.log.applied"}), TRAPS, habits=hasty,
+            seed=15),
+    Planted("answers to old heartbeats confirm new reads", "thesis 6.4", "confirmed reads",
+            edited(Leadership.append_answered, {
+                "max(progress.acked_round, request.round)": "self.reads.newest"}),
+            (F.HELD, F.AMBUSH, F.PARTITION), habits=hasty, seed=1),
+    Planted("a read joins the round that is under way", "thesis 6.4", "confirmed reads",
+            around(ReadRounds, "add", join_round), (F.SUCCESSION,), habits=steady),
+    Planted("reads of a leader that is replaced get no answer", "", "bounded memory",
+            edited(Leadership.resign, {"self.reads.give_up()": "()"}), (F.SUCCESSION,), steps=5000,
+            habits=like(steady, client_count=1), seed=1),
+    Planted("reads wait for a voter that was removed", "", "prompt leaders",
+            edited(Leadership._make_change, {"self._confirm_reads()": "pass"}), PAIRS, 2, habits=pair, seed=23),
+    Planted("entries wait for a voter that was removed", "", "prompt leaders",
+            edited(Leadership._make_change, {"self._advance_commit()": "pass"}), PAIRS, 2, habits=pair, seed=1),
+    # --- members ---
+    Planted("members change before the leader has committed anything", "thesis 4.1, 2015 correction", "real majorities",
+            edited(Leadership._may_change, {" and self.has_committed": ""}), CHANGES, habits=hasty, seed=7),
+    Planted("members that were never committed stay when they are cut off", "thesis 4.1", "members of the log",
+            edited(Membership.truncate_from, {"len(self._history) > 1": "len(self._history) > 2"}),
+            (F.AMBUSH, F.MEMBERSHIP, F.PARTITION, F.SNAPSHOT), steps=4000,
+            habits=like(hasty_short, work_latency=USUAL_WORK), seed=8),
+    Planted("committed members count one entry late", "", "members of the log",
+            edited(Membership.commit, {"[0] <= index": "[0] < index"}), CHANGES, habits=hasty),
+    Planted("a start overlooks members right behind the snapshot", "", "members of the log",
+            edited(Membership.__init__, {"entry.index > start": "entry.index > start + (start > 0)"}),
+            (F.MEMBERSHIP, F.KILL), habits=like(steady_tiny, fault_gap_us=300 * MS), seed=17),
+    # --- snapshots ---
+    Planted("the entry before a log has the term of the snapshot", "", "log matching",
+            edited(RaftLog.compact, {"self._base_term = self.term(upto)": "self._base_term = snapshot.term"}),
+            (F.AMBUSH, F.PARTITION, F.SNAPSHOT), habits=hasty_short, seed=2),
+    Planted("the commit index passes a snapshot that comes in", "", "state-machine safety",
+            edited(Installer.received, {"request.snapshot.index <= core.log.commit": "False"}),
+            (F.HELD,), habits=like(steady_short, fault_gap_us=900 * MS), seed=1),
+    Planted("what was handed out before a snapshot is handed out again", "", "clear stop",
+            edited(RaftLog.reset, {"self.durable = self.handed = ": "self.durable = "}),
+            (F.SUCCESSION,), habits=steady_short, seed=1),
+    Planted("entries are handed to a machine that has them already", "", "own answers",
+            edited(RaftLog.take_apply, {"self.handed + 1": "self.applied + 1"}), (), habits=hasty_tiny),
+)  # fmt: skip

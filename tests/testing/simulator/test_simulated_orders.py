@@ -1,0 +1,58 @@
+"""The workload of simulated clusters has everything that the exchange can do, and its feeds are followed."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from matchengine.exchange.layout import REPORT
+from matchengine.exchange.types import ExecType, Reason, Rule
+from matchengine.replication.raft.types import Entry
+from matchengine.testing.simulator.chance import Chance
+from matchengine.testing.simulator.market_operator import is_administrator, trader_of
+from matchengine.testing.simulator.simulation import Plan, run
+from matchengine.testing.simulator.timeline import EPOCH_NS
+from matchengine.testing.simulator.workloads import ExchangeWorkload
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.feeds.history import reports_of
+
+#: Between two batches.
+STEP_NS = 10**7
+
+
+def test_random_orders_do_everything() -> None:
+    workload, exchange, chance = ExchangeWorkload(), RecordedExchange(), Chance(1, "orders")
+    told = Counter()
+    unset = {Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSED_AT, Rule.MAKER_FEE}
+    unset |= {Rule.STATIC_BAND, Rule.REFERENCE_PRICE, Rule.MAX_AMOUNT}
+    for number in range(1, 1500):
+        for client in (1, 2, 3):
+            data = workload.command(chance, client, number, workload.read(exchange, 0))
+            stamp, name = EPOCH_NS + number * STEP_NS, "" if is_administrator(client) else f"trader {trader_of(client)}"
+            exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=6, client=name)])
+        for instrument in exchange.engine.instruments[-2:]:
+            unset = {rule for rule in unset if not exchange.engine.rule(instrument.number, rule)}
+    assert not unset
+    for position in range(exchange.history.begin, exchange.history.end):
+        for chunk, start in reports_of(exchange.history[position]):
+            told.update((report[0], report[3]) for report in REPORT.iter_unpack(chunk[start:]))
+    assert {exec_type for exec_type, _ in told} == set(ExecType)
+    reasons = {reason for _, reason in told}
+    assert reasons >= {
+        *(Reason.AUCTION, Reason.PARTNER_DONE, Reason.SELF_TRADE_PREVENTED, Reason.FOK_UNFILLED),
+        *(Reason.ACCOUNT_BLOCKED, Reason.TOO_FAST, Reason.POSITION_OUT_OF_LIMITS, Reason.NO_PRICE_FOR_PEG),
+        Reason.ACCOUNT_NOT_GRANTED,
+    }
+    assert any(session.next_in for session in exchange.engine.gateway_sessions.all().values())
+    assert Reason.MALFORMED_BATCH not in reasons
+    assert told[ExecType.TRADE, Reason.NONE] > 500
+
+
+def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
+    counts: Counter[str] = Counter()
+    for seed in range(1, 4):
+        counts.update(run(Plan(seed, steps=8000, nodes=3)).counts)
+    assert counts["spans followed"] > 20 * (1 + counts["gaps in feeds"])
+    assert counts["instruments followed to their end"] >= 3
+    assert counts["instruments: change"] >= 2
+    assert counts["instruments: delist"] >= 1
+    assert counts["commands without a grant"] > 50

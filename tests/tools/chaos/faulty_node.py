@@ -1,0 +1,70 @@
+"""``matchengine node`` with one rule broken: ``python faulty_node.py BUG node --id ...``."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+
+import msgspec
+
+from matchengine.cli.main import main
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.raft import commitment, leadership
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
+from matchengine.v1.exchange_pb2 import NewOrder, ReportsRequest
+from matchengine.venue.server import translation
+from matchengine.venue.server.account_reports import AccountReports, ReportSource
+
+
+async def _read_what_is_here(_node) -> int:
+    return 0
+
+
+def _execute_every_time(self: SessionMachine, entry: Entry, command: SessionCommand, place: int = 0) -> bytes:
+    bare = msgspec.structs.replace(entry, data=command.payload, level=self.levels.machine)
+    (result,) = self.inner.apply((bare,))
+    return encode_answer(SessionStatus.OK, entry.index, result, place)
+
+
+def _last_longer(order: NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
+    order.expire_time += AN_HOUR if order.expire_time else 0
+    return _TERMS(order, engine, level, invalid)
+
+
+def _commit_nothing_after_a_restart() -> None:
+    if Path(sys.argv[sys.argv.index("--data-dir") + 1]).exists():
+        _count(lambda _: 0)
+
+
+def _begin_too_early(self: ReportSource, request: ReportsRequest) -> AbstractAsyncContextManager[AccountReports]:
+    """The last entries before ``after`` need not have a report of the account."""
+    request.after = max(request.after - 50, 0)
+    return _BEGIN(self, request)
+
+
+def _count(majority: Callable[[Sequence[int]], int]) -> None:
+    """For entries and for reads."""
+    for module in (commitment, leadership):
+        module.reached_by_majority = majority
+
+
+AN_HOUR = 3600 * 10**9
+_BEGIN = ReportSource.begin
+_TERMS = translation._terms
+BUGS = {
+    "reads without a read index": lambda: setattr(RaftNode, "read_index", _read_what_is_here),
+    "retries are executed again": lambda: setattr(SessionMachine, "_command", _execute_every_time),
+    "one node is a majority": lambda: _count(max),
+    "reports come again after a resume": lambda: setattr(ReportSource, "begin", _begin_too_early),
+    "orders outlast their time": lambda: setattr(translation, "_terms", _last_longer),
+    "nothing is committed after a restart": _commit_nothing_after_a_restart,
+}
+
+
+if __name__ == "__main__":
+    BUGS[sys.argv[1]]()
+    sys.exit(main(sys.argv[2:]))

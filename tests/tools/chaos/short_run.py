@@ -1,0 +1,66 @@
+"""A chaos run that ends when enough has happened: ``python short_run.py RULE ENGINE SEED FOLDER``; prints its report.
+
+RULE is one that the nodes break (``faulty_node.py``), or nothing.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from matchengine.cli.chaos import run_and_print
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.tools.chaos.engine_choice import EngineChoice
+from matchengine.tools.chaos.run import Least, Options
+from matchengine.tools.chaos.sandbox import run_inside
+from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane
+
+#: What most broken rules are afraid of, and little else.
+FEARED = (
+    Lane("network", (FaultKind.ISOLATE_FROM_NODES,), (0.5, 1.5), (1.0, 2.0)),
+    Lane("processes", (FaultKind.KILL, FaultKind.PAUSE), (0.5, 1.5), (0.5, 1.0)),
+    Lane("operator", (FaultKind.TRANSFER,), (0.5, 1.5), (0.0, 0.0)),
+)
+#: Few, because a node on HashiCorp Raft consists of two processes, which cost more to start.
+KILLS = (Lane("processes", (FaultKind.KILL,), (2.0, 4.0), (0.5, 1.0)),)
+RESTART = (Lane("processes", (FaultKind.KILL_ALL,), (0.0, 0.0), (0.0, 0.0)),)
+#: All faults, one soon after the other.
+ALL = tuple(replace(lane, pause_s=(0.5, 2.0), hold_s=(0.2, 1.5)) for lane in LANES)
+#: The tests ask for 100 writes, and a run may count more answers than its report has writes.
+ANSWERS = 200
+NODE = Path(__file__).with_name("faulty_node.py")
+
+
+class FaultyEngine(EngineChoice):
+    def __init__(self, rule: str) -> None:
+        super().__init__(EngineName.MATCHENGINE)
+        self.name = rule
+
+    def command(self, node_id, address, data_dir, *, bootstrap, tls=""):
+        python, _, _, *arguments = super().command(node_id, address, data_dir, bootstrap=bootstrap, tls=tls)
+        return [python, str(NODE), self.name, *arguments]
+
+
+def options(rule: str, engine: EngineName, seed: int, folder: Path) -> Options:
+    """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
+    if engine == EngineName.HASHICORP:
+        least = Least(faults=2, answers=ANSWERS, books=1)
+        return Options(0, seed, 3, 4, 60, (EngineChoice(engine),), folder, lanes=KILLS, least=least)
+    if not rule:
+        least = Least(faults=12, answers=ANSWERS, books=2)
+        return Options(0, seed, 3, 8, 100, (EngineChoice(engine),), folder, lanes=ALL, least=least)
+    broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), folder, lanes=FEARED, recovery_s=10, catch_up_s=0)
+    if rule == "orders outlast their time":
+        return replace(broken, nodes=1, lanes=())  # it shows without a fault
+    if rule == "nothing is committed after a restart":
+        return replace(broken, minutes=0, lanes=RESTART, least=Least(faults=1))
+    return broken
+
+
+if __name__ == "__main__":
+    if sys.argv[1] != "--inside":
+        sys.exit(run_inside([sys.executable, __file__, "--inside", *sys.argv[1:]]))
+    _, _, name, engine, number, where = sys.argv
+    sys.exit(run_and_print(options(name, EngineName(engine), int(number), Path(where)), json=True))

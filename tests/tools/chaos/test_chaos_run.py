@@ -1,0 +1,130 @@
+"""Chaos on real processes: everything holds, broken rules are found out, and nothing is left behind."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import secrets
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[3]
+COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
+SHORT = Path(__file__).with_name("short_run.py")
+ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
+PATIENCE_S = 100
+
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("namespaces")]
+
+
+def run(command):
+    done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=400, check=False)
+    report = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else None
+    return done.returncode, report, f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
+
+
+def short_run(folder, seed, rule="", engine="matchengine"):
+    return run([sys.executable, str(SHORT), rule, engine, str(seed), str(folder)])
+
+
+def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
+    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1)
+    assert code == 0, story  # the seed is its first line
+    print(story)
+    assert report["linearizability"]["verdict"] == "yes"
+    assert (report["balance"]["lost"], report["balance"]["doubled"]) == (0, 0)
+    assert report["clients"] >= 8
+    assert sum(report["faults"].values()) >= 12
+    assert report["operations"]["writes"] >= 100 and report["operations"]["reads"] > 0
+    assert {"n1", "n2", "n3"} <= set(report["memory"]) <= set(report["disk"]) == {"n1", "n2", "n3", "n4"}
+    assert report["feeds"]["books"] >= 2 and report["feeds"]["reports"] > 50
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.long
+def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
+    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1, engine="hashicorp")
+    assert code == 0, story
+    assert report["engines"] == ["hashicorp"]
+    assert report["linearizability"]["verdict"] == "yes"
+    assert report["faults"]["killed"] >= 2
+    assert report["operations"]["writes"] >= 100
+    assert report["feeds"]["books"] >= 1 and report["feeds"]["reports"] > 100
+
+
+def not_linearizable(report) -> bool:
+    return report["linearizability"]["verdict"] == "no"
+
+
+BUGS = {
+    "reads without a read index": not_linearizable,
+    "retries are executed again": lambda report: not_linearizable(report) or report["balance"]["doubled"] > 0,
+    "reports come again after a resume": lambda report: " the reports of " in "".join(report["problems"]),
+    "one node is a majority": not_linearizable,
+    "orders outlast their time": lambda report: not_linearizable(report) or "feeds of " in "".join(report["problems"]),
+}
+
+
+@pytest.mark.long(every=5)
+@pytest.mark.parametrize("rule", BUGS)
+def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
+    for _ in range(4):
+        code, report, story = short_run(tmp_path, 14, rule)
+        assert code == 1, story
+        assert "a check has failed" in story  # while the run went on
+        # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
+        if BUGS[rule](report) or "is committed here with another term" not in story:
+            break
+    assert BUGS[rule](report), story
+
+
+def processes_with(text: str):
+    """Command lines that name ``text``, other than this process's."""
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if int(folder.name) != os.getpid() and text.encode() in (folder / "cmdline").read_bytes():
+                yield folder.name
+
+
+def wait_until(check, what) -> None:
+    deadline = threading.Event()
+    timer = threading.Timer(PATIENCE_S, deadline.set)
+    timer.start()
+    try:
+        while not check():
+            assert not deadline.wait(0.05), what
+    finally:
+        timer.cancel()
+
+
+@pytest.mark.long
+def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> None:
+    code, report, story = short_run(tmp_path, 7, "nothing is committed after a restart")
+    assert code == 1, story
+    assert (report["balance"], report["recovery_s"], report["hashes_agree"]) == (None, None, False)
+    assert report["linearizability"]["verdict"] == "yes"
+    assert report["operations"]["writes"] >= report["clients"]
+    (problem,) = report["problems"]
+    assert problem.startswith("the final state could not be read: timed out")
+
+
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
+def test_nothing_is_left_behind(number, code, tmp_path) -> None:
+    command = [*COMMAND, "--minutes", "5", "--seed", "3", "--work-dir", str(tmp_path)]
+    with subprocess.Popen(command, env=ENVIRONMENT, stderr=subprocess.PIPE, text=True) as process:
+        lines = iter(process.stderr.readline, "")
+        story = next(line for line in lines if "faults begin" in line)
+        assert list(processes_with(str(tmp_path))), story
+        process.send_signal(number)
+        process.stderr.read()
+    assert process.returncode == code
+    wait_until(lambda: not list(processes_with(str(tmp_path))), "processes are left")
+    assert str(tmp_path) not in Path("/proc/mounts").read_text()
+    names = Path("/run/netns")
+    assert not [each for each in names.iterdir() if each.name.startswith("mech-")] if names.is_dir() else True

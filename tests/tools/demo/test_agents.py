@@ -1,0 +1,154 @@
+"""Simulated traders on an exchange of their own: their prices, their limits, and what they do with strangers."""
+
+import asyncio
+import math
+import statistics
+from itertools import pairwise
+
+import pytest
+
+from matchengine.errors import UnknownOutcomeError
+from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.tools.demo import market
+from matchengine.tools.demo.agents import AGENTS, Agents, MarketSettings
+from matchengine.v1 import exchange_pb2 as pb
+
+SETTINGS = MarketSettings(seed=1, volatility=0.002, rate=100, account=1001)
+PRICE = 10_000
+
+
+def exchange():
+    engine = MatchingEngine()
+    engine.execute(BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + INSTRUMENT.pack(2, 0, 4, 0, 1, 1) + b"ACME", 0)
+    return engine
+
+
+def prices(settings, turns, stranger=None):
+    """The last price after each turn, and the agents."""
+    engine, agents, found = exchange(), Agents(settings, 1, PRICE), []
+    for _ in range(turns):
+        agents.take(engine.execute(agents.turn(), 0))
+        found.append(agents.last)
+        if stranger is not None:
+            engine.execute(stranger, 0)
+    agents.take(engine.execute(agents.leave(), 0))
+    assert engine.depth(1, 10) == ([], [])
+    return found, agents
+
+
+def test_a_seed_makes_the_same_prices_again_and_another_seed_others():
+    first, _ = prices(SETTINGS, 300)
+    again, agents = prices(SETTINGS, 300)
+    assert first == again
+    assert len(set(first)) > 10
+    assert agents.trades > 100
+    other, _ = prices(MarketSettings(seed=2, volatility=0.002, rate=100, account=1001), 300)
+    assert other != first
+
+
+@pytest.mark.parametrize("volatility", [0.001, 0.01])
+def test_the_price_moves_as_much_as_was_asked_for(volatility):
+    """Turns of a second, and enough minutes for an estimate."""
+    found, _ = prices(MarketSettings(seed=3, volatility=volatility, rate=10, account=1), 60 * 80)
+    minutes = found[::60]
+    moves = [math.log(later / earlier) for earlier, later in pairwise(minutes)]
+    assert statistics.pstdev(moves) == pytest.approx(volatility, rel=0.25)
+
+
+def test_what_the_agents_win_others_lose():
+    _, agents = prices(SETTINGS, 500)
+    assert sum(agent.position for agent in agents.all) == sum(agent.cash for agent in agents.all) == 0
+    assert len({agent.account for agent in agents.all}) == AGENTS
+    assert {agent.account for agent in agents.all} == set(range(1001, 1001 + AGENTS))
+    assert sum(bool(agent.position) for agent in agents.all) > 2
+
+
+def test_orders_are_bounded_and_come_at_the_rate():
+    settings = MarketSettings(seed=1, volatility=0.002, rate=5_000, account=1)
+    assert settings.commands / settings.turn_s == 5_000
+    engine, agents = exchange(), Agents(settings, 1, PRICE)
+    for _ in range(100):
+        batch = agents.turn()
+        assert BATCH_HEADER.unpack_from(batch)[3] == settings.commands
+        agents.take(engine.execute(batch, 0))
+        orders = sum(level[2] for side in engine.depth(1, 1000) for level in side)
+        assert orders <= 21 * settings.commands
+
+
+def test_the_makers_quote_again_when_a_stranger_has_taken_everything():
+    sweep = COMMAND.pack(CommandType.NEW, Side.BUY, OrdType.MARKET | TimeInForce.IOC << 4, 0, 1, 7, 0, 1, 0, 0, 10**9)
+    _, agents = prices(SETTINGS, 300, BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 1) + sweep)
+    assert agents.trades > 100
+    assert abs(agents.last / PRICE - 1) < 0.1
+
+
+def test_refused_orders_are_counted():
+    agents = Agents(SETTINGS, 2, PRICE)
+    agents.take(exchange().execute(agents.turn(), 0))
+    assert agents.rejected == {"UNKNOWN_INSTRUMENT": 10}
+
+
+class ForgetfulClient:
+    """Executes everything, and loses the second answer, which is that to the first turn."""
+
+    def __init__(self, engine):
+        self.engine = engine
+        self.calls = 0
+
+    async def apply(self, batch):
+        self.calls += 1
+        answer = self.engine.execute(batch, 0)
+        if self.calls == 2:
+            raise UnknownOutcomeError("no answer")
+        return pb.SubmitResponse(packed=answer)
+
+
+def test_the_makers_quote_again_when_an_answer_was_lost():
+    engine, agents, told = exchange(), Agents(SETTINGS, 1, PRICE), []
+    asyncio.run(market.trade(ForgetfulClient(engine), agents, 4, told.append))
+    assert told == ["the traders wait: no answer"]
+    assert agents.rejected == {}
+
+
+class InterruptedClient:
+    """A client and a reader in one, for an exchange in this process; the third call, a turn, is interrupted."""
+
+    def __init__(self, engine):
+        self.engine = engine
+        self.calls = 0
+
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *error):
+        pass
+
+    async def instruments(self):
+        known = pb.Instrument(instrument=1, symbol="ACME", tick_size="0.01", lot_size="1")
+        return pb.InstrumentsResponse(instruments=[known])
+
+    async def apply(self, batch):
+        self.calls += 1
+        answer = self.engine.execute(batch, 0)
+        if self.calls == 3:
+            raise asyncio.CancelledError
+        return pb.SubmitResponse(packed=answer)
+
+
+def test_traders_that_are_interrupted_leave_no_orders(monkeypatch):
+    engine = exchange()
+    client = InterruptedClient(engine)
+    for name in ("ExchangeClient", "ExchangeReader"):
+        monkeypatch.setattr(market, name, lambda *_, **_options: client)
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(market.run_market("", "ACME", "100", SETTINGS, 60, print))
+    assert engine.depth(1, 10) == ([], [])
+
+
+def test_amounts_of_small_lots_have_no_exponent():
+    instrument = pb.Instrument(instrument=1, symbol="BTC", tick_size="0.00000001", lot_size="0.00000001")
+    result = market._result(Agents(SETTINGS, 1, 5), instrument, 1, 1)
+    assert (result.volume, result.first) == ("0.00000000", "0.00000005")
+    assert {(agent.position, agent.result) for agent in result.agents} == {("0.00000000", "0.0000000000000000")}

@@ -1,0 +1,250 @@
+"""Packed trades and reports tell exactly what typed ones do, and busy feeds are told in rounds."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from contextlib import aclosing
+from operator import attrgetter
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from exchange_tools import new, rules_batch, terms, text_batch
+from feed_market import Market, cancel, order, take
+from random_batches import random_batch
+
+from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.kernel import public_trades
+from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
+from matchengine.exchange.types import Peg, Phase, Rule, Side, UpdateAction
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.venue.client import feeds as client_feeds
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.feeds import trades as trades_module
+from matchengine.venue.feeds.feed import Feed, Span
+from matchengine.venue.feeds.history import AppliedBatch
+from matchengine.venue.server import feeds, followers, rests, trade_stream
+from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.work_share import WorkShare
+from matchengine.venue.typed_records import ReportRow, reason_name
+
+
+def stub_of(exchange, reader):
+    return FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
+
+
+async def until(stream, sequence):
+    """The responses of a stream up to a sequence."""
+    told = []
+    async with asyncio.timeout(30):
+        while not told or told[-1].sequence < sequence:
+            told.append(await stream.read())
+    stream.cancel()
+    return told
+
+
+async def trades_told(exchange, reader, *, packed):
+    request = pb.TradesRequest(symbol="ACME", after=0, packed=packed)
+    return await until(stub_of(exchange, reader).Trades(request), exchange.engine.book_sequence(1))
+
+
+async def reports_told(exchange, reader, account, *, packed, after=0):
+    request = pb.ReportsRequest(account=account, after=after, packed=packed)
+    return await until(stub_of(exchange, reader).Reports(request), exchange.engine.account_sequence(account))
+
+
+def reports_in(told):
+    return [report for response in told for report in ReportBatch(response).reports]
+
+
+def rows_in(told):
+    """Before ``reports_in``, which makes packed reports typed."""
+    fields = attrgetter(*ReportRow.__struct_fields__)
+    return [fields(row) for response in told for row in ReportBatch(response).rows()]
+
+
+def trades_in(told):
+    return [trade for response in told for trade in TradeBatch(response).trades]
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, monkeypatch, seed):
+    monkeypatch.setattr(followers.Followers, "packed_per_slice", 7)
+    chance = random.Random(seed)
+    async with market() as (exchange, reader):
+        exchange.put(pack_instrument("BETA", "0.005", "0.25"))
+        exchange.send(order(901, Side.SELL, 1, 100), order(902, Side.BUY, 1, 100))
+        for _ in range(120):
+            exchange.put(random_batch(chance))
+        for account in (1, 2):
+            after = exchange.engine.account_sequence(account) // 3
+            packed = await reports_told(exchange, reader, account, packed=True, after=after)
+            typed = await reports_told(exchange, reader, account, packed=False, after=after)
+            assert not any(each.reports for each in packed)
+            assert sum(ReportBatch(each).count for each in packed) == packed[-1].sequence - after > 0
+            assert rows_in(packed) == rows_in(typed)
+            assert reports_in(packed) == [report for each in typed for report in each.reports]
+        packed, typed = [await trades_told(exchange, reader, packed=form) for form in (True, False)]
+        assert not any(each.trades for each in packed)
+        assert trades_in(packed) == trades_in(typed) != []
+
+
+async def test_packed_reports_come_with_their_instruments_texts_and_positions(market):
+    async with market() as (exchange, reader):
+        for number in range(2, 259):
+            exchange.put(pack_instrument(f"I{number}", "0.5", "0.1"))
+        exchange.put(rules_batch((Rule.POSITIONS, 1), instrument=258))
+        exchange.send(order(1, Side.SELL, 9, 7, instrument=258), order(2, Side.SELL, 9, 7))
+        exchange.put(text_batch([(1, "mine")], order(number_of("mine"), Side.BUY, 4, 7, instrument=258)))
+        packed, typed = [await reports_told(exchange, reader, 1, packed=form) for form in (True, False)]
+        assert rows_in(packed) == rows_in(typed)
+        found = reports_in(packed)
+        assert [(each.symbol, each.price, each.text_id, each.position) for each in found] == [
+            ("I258", "3.5", "", ""),
+            ("ACME", "0.07", "", ""),
+            ("I258", "3.5", "mine", ""),
+            ("I258", "3.5", "mine", "0.4"),
+            ("I258", "3.5", "", "0.0"),
+        ]
+
+
+async def test_packed_reports_hold_no_rejection_and_nothing_of_another_account(market):
+    async with market() as (exchange, reader):
+        exchange.put(rules_batch((Rule.ANONYMOUS, 1)))
+        # Most of the batch is the account's, so its feed keeps the whole of it.
+        own = [order(name, Side.SELL, 1, 10_000) for name in range(1, 21)]
+        theirs = order(number_of("theirs"), Side.BUY, 1, 10_000, account=2)
+        exchange.put(text_batch([(2, "theirs")], *own, cancel(99), theirs, order(5, Side.BUY, 1, 5)))
+        told = await reports_told(exchange, reader, 1, packed=True)
+        records = b"".join(part.records for each in told for part in each.packed.parts)
+        assert [(chr(report[0]), report[6]) for report in REPORT.iter_unpack(records)] == [*[("0", 1)] * 20, ("F", 1)]
+        assert not any(each.packed.texts for each in told)
+
+
+async def test_packed_trades_tell_nothing_of_the_orders(market):
+    async with market() as (exchange, reader):
+        exchange.send(order(1, Side.BUY, 5, 100), order(2, Side.SELL, 5, 110))
+        exchange.send(terms(peg=Peg.FLOATING_MIDPOINT), new(3, Side.BUY, 2, 0))
+        exchange.send(order(4, Side.SELL, 3, 100, account=2))
+        exchange.put(rules_batch((Rule.PHASE, Phase.PRE_OPEN)))
+        exchange.send(order(5, Side.BUY, 1, 110, account=2))
+        exchange.put(rules_batch((Rule.PHASE, Phase.CONTINUOUS)))
+        assert b"".join(each.packed for each in await trades_told(exchange, reader, packed=True)) == (
+            TRADE.pack(1, 105, 2, 4, 4_000, Side.SELL)  # with the unseen order
+            + TRADE.pack(2, 100, 1, 4, 4_000, Side.SELL)
+            + TRADE.pack(3, 110, 1, 7, 7_000, 0)
+        )
+
+
+async def test_a_client_follows_a_node_that_sends_no_packed_records(market, monkeypatch):
+    def without_the_field(request):
+        return lambda **fields: request(**fields | {"packed": False})
+
+    older = {name: without_the_field(getattr(pb, name)) for name in ("TradesRequest", "ReportsRequest")}
+    monkeypatch.setattr(client_feeds, "pb", SimpleNamespace(**older))
+    async with market() as (exchange, reader):
+        exchange.send(order(1, Side.SELL, 5, 10_001), order(2, Side.BUY, 2, 10_001, account=2))
+        async with aclosing(reader.trades("ACME", after=0)) as trades, aclosing(reader.reports(after=0)) as reports:
+            assert [(each.price, each.quantity) for each in await take(trades, 1)] == [("100.01", "2")]
+            assert [each.leaves_qty for each in await take(reports, 2)] == ["5", "3"]
+
+
+@pytest.mark.parametrize("is_packed", [False, True])
+def test_a_batch_leaves_out_the_trades_that_are_known(is_packed):
+    response = pb.TradesResponse(
+        packed=b"".join(TRADE.pack(number, 3, 1, 0, 0, 0) for number in (4, 6, 9)),
+        instrument=pb.Instrument(tick_size="0.05", lot_size="10"),
+    )
+    if not is_packed:
+        response = pb.TradesResponse(trades=map(msgspec.structs.asdict, TradeBatch(response).trades))
+    batches = [TradeBatch(response, known) for known in (0, 6, 12)]
+    assert [(batch.count, batch.last_id) for batch in batches] == [(3, 9), (1, 9), (0, 12)]
+    assert [(each.trade_id, each.price, each.quantity) for each in batches[1].trades] == [(9, "0.15", "10")]
+
+
+def test_a_reason_of_a_newer_node_is_told_as_its_number():
+    assert [reason_name(number) for number in (0, 2, 255)] == ["", "UNKNOWN_ORDER", "255"]
+
+
+def test_the_latest_trades_are_found_once_for_all_followers(monkeypatch):
+    monkeypatch.setattr(trades_module, "_KEPT_BYTES", 2 * (trades_module._OVERHEAD + TRADE.size))
+    recent, searched = trades_module.RecentTrades(), []
+
+    def pack_trades(updates, instrument, index, time):
+        searched.append(index)
+        return public_trades.pack_trades(updates, instrument, index, time)
+
+    monkeypatch.setattr(trades_module, "pack_trades", pack_trades)
+    for index in (1, 2, 1, 2, 3, 2, 1):
+        span = Span(index - 1, index, index, 9, (traded(1, index),), None)
+        assert list(recent.of(1, span)) == [TRADE.pack(index, 100, 5, index, 9, Side.SELL)]
+    assert searched == [1, 2, 3, 1], "only two are kept"
+
+
+@pytest.mark.parametrize("others", [1, 5000])
+def test_the_trades_of_other_instruments_in_a_batch_are_left_out(others):
+    batch = AppliedBatch(3, 9, (), (), (traded(2, 6) * others, traded(1, 7) + traded(257, 8)))
+    found = trades_module.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
+    assert b"".join(found) == TRADE.pack(7, 100, 5, 3, 9, Side.SELL)
+
+
+@pytest.mark.parametrize(("instrument", "reached"), [(1, 3), (2, trade_stream._READ_SPANS)])
+def test_a_read_of_trades_ends_with_a_full_slice_and_after_some_spans(instrument, reached):
+    feed = Feed(1, 0, 0, None, BOOK_UPDATE.size, 10_000)
+    feed.most_bytes = 2**30
+    for index in range(1000):
+        feed.add(index, AppliedBatch(index, 9, (), (), ()), 1, (traded(instrument, index),))
+    following = SimpleNamespace(trades_share=WorkShare(), packed_per_slice=2)
+    stream = trade_stream.TradeStream(
+        following, trades_module.RecentTrades(), SimpleNamespace(number=1), pb.Instrument(), None
+    )
+    assert stream._read(feed, 0)[0] == reached
+
+
+def traded(instrument, trade_id):
+    return BOOK_UPDATE.pack(UpdateAction.TRADED, Side.BUY, 0, instrument, 77, 100, 5, trade_id)
+
+
+async def test_messages_are_smaller_for_many_followers(market, monkeypatch):
+    monkeypatch.setattr(followers, "_PACKED_FOR_ALL", 600)
+    async with market() as (exchange, reader):
+        exchange.send(*(order(name, Side.SELL, 1, 100) for name in range(1, 601)))
+        other = stub_of(exchange, reader).Reports(pb.ReportsRequest(account=2))
+        await other.read()
+        told = await reports_told(exchange, reader, 1, packed=True)
+        other.cancel()
+        assert [ReportBatch(each).count for each in told] == [0, 300, 300]
+
+
+@pytest.mark.parametrize(
+    ("start", "told", "waiting", "rests_s"),
+    [(7, 512, 0, []), (7, 1000, 999, [0.01]), (7, 1000, 1000, []), (7, 9000, 0, [0.05]), (8, 9000, 0, [])],
+)
+async def test_a_follower_rests_after_much_news_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
+    slept = []
+    monkeypatch.setattr(rests, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
+    await rests.rest(SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, rests.REPORTS_S)
+    assert slept == pytest.approx(rests_s)
+
+
+async def test_a_feed_for_which_no_follower_waits_is_read_seldom(make_node, monkeypatch):
+    monkeypatch.setattr(followers, "_PAUSE_S", 0)
+    monkeypatch.setattr(followers, "_BUSY_PAUSE_S", 3600)
+    exchange = Market([make_node()])
+    node = exchange.nodes[0]
+    following = feeds.FeedsService(node, node.machine.inner)._followers
+    async with following.follow(following.books, 1) as feed:
+        for name in (1, 2, 3):
+            exchange.send(order(name, Side.SELL, 1, 100))
+            for _ in range(20):
+                await asyncio.sleep(0)
+        assert feed.sequence == 1
+        monkeypatch.setattr(followers, "_BUSY_PAUSE_S", 0)
+        assert await following.news(feed, 1)
+        exchange.send(order(4, Side.SELL, 1, 100))
+        async with asyncio.timeout(30):
+            while feed.sequence < 4:  # noqa: ASYNC110 - a follower that waited would have it read
+                await asyncio.sleep(0)
+    node.stop_companions()
