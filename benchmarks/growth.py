@@ -20,7 +20,7 @@ from matchengine.exchange.types import FLOATING, CommandType, OrdType, Peg, Side
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host.run_node import keep_freed_memory
 from matchengine.replication.raft.types import Entry
-from matchengine.replication.replica.warm_memory import warm_memory
+from matchengine.replication.replica.applier import warm_memory
 from matchengine.replication.sessions import (
     SessionLimits,
     SessionMachine,

@@ -7,8 +7,8 @@ status, administration, health, reflection) always come with it.
 from matchengine import compat
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server import core_services, machine_services, serve
-from matchengine.replication.server.level_checks import require_level
-from matchengine.replication.server.retriable import retriable
+from matchengine.replication.server.checks import require_level
+from matchengine.replication.server.errors import retriable
 from matchengine.venue.server import exchange_services
 
 __all__ = [

@@ -32,7 +32,7 @@ from matchengine.replication.sessions import (
     raise_levels_envelope,
 )
 from matchengine.replication.storage.storage import open_storage
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 
 SECRET = 0xDEADBEEF12345678
 MEMBERS = Configuration((Server("a", "h:1"), Server("b", "h:2", Suffrage.NONVOTER)))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from matchengine.cli.main import main
-from matchengine.cli.reload import reload_settings
+from matchengine.cli.node import reload_settings
 from matchengine.replication.auth.folder import TlsFolder
 from matchengine.replication.backends.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
 from matchengine.replication.config import NodeConfig

@@ -10,7 +10,8 @@ import pytest
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import finish
-from matchengine.replication.ingress import connection_watch, order_connection
+from matchengine.replication.ingress import order_connection
+from matchengine.replication.ingress import order_connection as connection_watch
 from matchengine.replication.ingress.command_gatherer import CommandGatherer
 from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import (
@@ -23,7 +24,7 @@ from matchengine.replication.ingress.order_frames import (
     Open,
     SessionReply,
 )
-from matchengine.replication.ingress.session_commands import propose_checked
+from matchengine.replication.ingress.session_requests import propose_checked
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
@@ -36,7 +37,7 @@ from matchengine.replication.sessions import (
 )
 from matchengine.util.answers import from_chunks
 from matchengine.venue.exchange_machine import ExchangeStateMachine
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "protocol.md").read_text()
 SESSION_ID = 0x1122334455667788

@@ -8,7 +8,7 @@ from prometheus_tools import prometheus_tool
 from tests.docs.page_blocks import ROOT, run_by
 
 from command_line import run_here
-from matchengine.replication.storage.peers_json import parse_peers
+from matchengine.replication.storage.peers_file import parse_peers
 
 
 def test_a_node_takes_its_settings_and_its_peers(tmp_path):

@@ -74,7 +74,7 @@ from matchengine.replication.storage.backup_file import BackupHeader, backup_chu
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import Fuse
 from matchengine.replication.storage.log_end import LogEnd
-from matchengine.replication.storage.peers_json import parse_peers
+from matchengine.replication.storage.peers_file import parse_peers
 from matchengine.replication.storage.segment import Segment, segment_path
 from matchengine.replication.storage.snapshot_file import SnapshotReader, SnapshotWriter
 from matchengine.replication.storage.stable import StableFile
@@ -86,7 +86,7 @@ from matchengine.tools.replay.order_file import load_orders
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.server.batches import check_orders
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.translation import Translator
 from matchengine.wire import raft_transport_pb2 as pb
 

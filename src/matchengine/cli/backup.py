@@ -9,7 +9,7 @@ from typing import BinaryIO
 from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.replication.backends.native.backup_restore import restore_backup
+from matchengine.replication.backends.native.founding import restore_backup
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.backup import fetch_backup
 from matchengine.replication.client.channel_pool import Channels

@@ -14,7 +14,7 @@ from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
 from matchengine.replication.contracts.backend import EngineName
-from matchengine.tools.chaos.engine_choice import engines_named
+from matchengine.tools.chaos.nodes import engines_named
 from matchengine.tools.chaos.run import Options, run_chaos
 from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
 from matchengine.tools.chaos.schedule import LANES, lanes_named

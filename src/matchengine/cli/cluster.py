@@ -13,10 +13,11 @@ from matchengine import compat
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
-from matchengine.cli.member_troubles import has_wrong_clock, is_new, troubles_of
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
+from matchengine.replication.auth.expiry import CertificateExpiry
+from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import parse_addresses
@@ -24,6 +25,7 @@ from matchengine.replication.client.member_status import ClusterStatus, MemberSt
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
 
@@ -261,3 +263,57 @@ def _age(milliseconds: float | None) -> str:
     if milliseconds is None:
         return "never"
     return f"{milliseconds:.0f} ms" if milliseconds < _LONG_MS else f"{milliseconds / 1000:.0f} s"
+
+
+# --- member troubles -----------------------------------------------------------------------
+# What the status of a cluster says about nodes in trouble, in words, with what to check.
+
+#: Where ``ops/alerts.yml`` has limits as well, they are the same.
+SLOW_SYNC_US: Final = 100_000
+FAR_BEHIND: Final = 10_000
+LONG_SILENCE_MS: Final = 2_000
+_STANDING: Final = (MemberRole.CANDIDATE, MemberRole.PRE_CANDIDATE)
+
+
+def troubles_of(found: ClusterStatus) -> list[str]:
+    """A line for each trouble of a member that answers."""
+    members = [node for node in found.nodes if node.answers and node.suffrage is not MemberSuffrage.NONE]
+    return [f"{node.id or node.address}: {text}" for node in members for text in _troubles(node)]
+
+
+def is_new(node: MemberStatus) -> bool:
+    """Whether the node answers with an empty log, and no leader is known to have it as a member."""
+    return node.answers and node.suffrage is MemberSuffrage.UNKNOWN and not (node.last_index or node.applied_index)
+
+
+def _troubles(node: MemberStatus) -> list[str]:
+    texts = []
+    if node.fsync_us > SLOW_SYNC_US:
+        texts.append(
+            f"a sync of the log takes {node.fsync_us / 1000:.0f} ms; check its disk, and what else writes to it"
+        )
+    if node.lag is not None and node.lag > FAR_BEHIND:
+        texts.append(f"{node.lag:,} entries behind; check its CPU time and its disk, and its log for a snapshot")
+    if is_new(node):
+        texts.append(
+            "belongs to no cluster, because its data directory is new; check --data-dir, "
+            "or found a cluster with --bootstrap, or add the node to one with `matchengine member add`"
+        )
+    elif node.role in _STANDING:
+        texts.append("asks for votes and gets no majority; check the network between it and the others")
+    elif node.role is not MemberRole.LEADER and (
+        node.last_contact_ms is None or node.last_contact_ms > LONG_SILENCE_MS
+    ):
+        texts.append("hears no leader; check the network between the two")
+    if has_wrong_clock(node):
+        offset = offset_text((node.clock_offset_ms or 0) * 1e6)
+        texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
+    if node.certificate_ends_at:
+        own = CertificateExpiry(Identity(AccessRole.NODE, node.id), node.certificate_ends_at)
+        texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
+    return texts
+
+
+def has_wrong_clock(node: MemberStatus) -> bool:
+    """Whether the node says that its clock is too far from the cluster's time."""
+    return is_wrong((node.clock_offset_ms or 0) * 1e6)

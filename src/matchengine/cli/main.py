@@ -60,7 +60,7 @@ for _name, _place in {
     "orders": "feeds:orders",
     "executions": "feeds:executions",
     "parties": "feeds:parties",
-    "quote": "quote:quote",
+    "quote": "book:quote",
     "book": "book:book",
     "watch": "feeds:watch",
     "trades": "feeds:trades",

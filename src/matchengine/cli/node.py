@@ -3,29 +3,87 @@
 from __future__ import annotations
 
 import logging
+import os
+import re
 import secrets
+import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Final, Literal
 
-from cyclopts import App, Parameter
+from cyclopts import App, ArgumentCollection, CycloptsError, Parameter
+from cyclopts.config import Dict, Env
 
 from matchengine.cli.exits import Exit
 from matchengine.cli.kernel_build import describe, require_fresh
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
-from matchengine.cli.reload import reload_settings
 from matchengine.cli.serving import run_process
-from matchengine.cli.settings import Variables, as_toml, settings_file
 from matchengine.replication.config import COUNTS, ENGINE_TIMING, NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import EngineName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import PROFILES
 from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
+from matchengine.util.printable import json_line
+from matchengine.util.user_files import read_toml
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.feeds.history import HISTORY_BATCHES
 from matchengine.venue.server import exchange_services
+
+# --- settings ------------------------------------------------------------------------------
+# Options of a command from a file and from the environment as well.
+#
+# The options of the command's function are the only schema: a key of the file is the name of an option, and so is a
+# variable after its prefix.  The command line comes first, then the environment, then the file.
+
+_FILE_OPTION: Final = "--config"
+_PAIR: Final = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})")
+
+
+class Variables(Env):
+    """Variables such as ``MATCHENGINE_NODE_DATA_DIR``; one that is not an option is refused."""
+
+    def __call__(self, app: App, commands: tuple[str, ...], arguments: ArgumentCollection) -> None:
+        """See :class:`cyclopts.config.Env`."""
+        known = {self.prefix + name.lstrip("-").replace("-", "_").upper() for each in arguments for name in each.names}
+        for name in os.environ:
+            if name.startswith(self.prefix) and name not in known:
+                raise ValueError(f"{name}: there is no such option; options are {', '.join(sorted(known))}")
+        super().__call__(app, commands, arguments)
+
+
+def settings_file(app: App, commands: tuple[str, ...], arguments: ArgumentCollection) -> None:
+    """Take options from the file that ``--config`` names; raises ValueError if it cannot be read."""
+    given = next((each.tokens for each in arguments if _FILE_OPTION in each.names), ())
+    if not given:
+        return
+    path = Path(given[-1].value)
+    settings = read_toml(path)
+    if stray := {"config", "print_config"} & settings.keys():
+        raise ValueError(f"{path}: {stray.pop()} is for the command line only")
+    for command in reversed(commands):
+        settings = {command: settings}
+    Dict(data=settings, source=str(path))(app, commands, arguments)
+
+
+def as_toml(settings: Mapping[str, object]) -> str:
+    """The lines of a file with these settings, without those that are None."""
+    return "\n".join(f"{name} = {_toml_value(value)}" for name, value in settings.items() if value is not None)
+
+
+def _toml_value(value: object) -> str:
+    # What else JSON and TOML write differently does not occur: nulls, dates, and objects.
+    return _PAIR.sub(_one_escape, json_line(str(value) if isinstance(value, Path) else value))
+
+
+def _one_escape(pair: re.Match[str]) -> str:
+    """JSON escapes a character beyond 16 bits as two, and TOML as one."""
+    return f"\\U{ord(bytes.fromhex(pair[1] + pair[2]).decode('utf-16-be')):08x}"
+
+
+# --- node ----------------------------------------------------------------------------------
 
 logger = logging.getLogger(__name__)
 PREFIX: Final = "MATCHENGINE_NODE_"
@@ -176,3 +234,30 @@ def node(
         stop_at_eof()
     machine = SessionMachine(RecordedExchange(secrets.randbits(63), feed_memory * 2**20, feed_batches))
     return run_process(node_config, machine, serve(exchange_services), reload=lambda: reload_settings(settings))
+
+
+# --- reload --------------------------------------------------------------------------------
+# SIGHUP: reads the settings of a running node again.
+
+
+def reload_settings(before: Mapping[str, object]) -> None:
+    """Apply the log level that the command line, the environment and the file have now.
+
+    ``before`` are the settings with which the node has started.  All others take effect at the next start, and the log
+    names those that have changed.  Settings that cannot be read leave everything as it is.
+    """
+    from matchengine.cli.main import app  # noqa: PLC0415 - it imports the commands, and so this module
+
+    try:
+        _, bound, _ = app.parse_args(sys.argv[1:], exit_on_error=False, print_error=False)
+    except (CycloptsError, ValueError) as error:
+        logger.warning("the settings cannot be read, and stay as they are: %(error)s", {"error": error})
+        return
+    bound.apply_defaults()
+    changed = [name for name, value in before.items() if bound.arguments[name] != value and name != "log_level"]
+    level = bound.arguments["log_level"]
+    logging.getLogger().setLevel(level.upper())
+    logger.warning("settings were read again: the log level is %(level)s", {"level": level})
+    if changed:
+        text = "settings that take effect when the node starts again: %(names)s"
+        logger.warning(text, {"names": ", ".join(changed)})

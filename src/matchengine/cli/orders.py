@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from typing import Annotated, Final, Literal, TypeAlias
 
+import grpc
 from cyclopts import Parameter
 
 from matchengine import compat
@@ -21,13 +24,16 @@ from matchengine.cli.options import (
     Tls,
     whole,
 )
-from matchengine.cli.order_client import OrderClient
 from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
 from matchengine.errors import RefusedError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.types import MAX_INT64
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.venue.client.arguments import OrderTerms
 from matchengine.venue.client.exchange import (
     BUY,
@@ -39,7 +45,7 @@ from matchengine.venue.client.exchange import (
     ExchangeClient,
     ExchangeReader,
 )
-from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
+from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
 
 _TIMES_IN_FORCE: Final = {
     "gtc": GTC,
@@ -402,3 +408,48 @@ def _not_open(order: pb.OrderResponse, account: int, cl_ord_id: int | str, order
     if order.found:
         return f"{name} was replaced; it is open as order {order.text_id or order.cl_ord_id}"
     return f"{name} is not open{_ended(order)}"
+
+
+# --- order client --------------------------------------------------------------------------
+# The client of the commands that send and change orders: it shows their reports, and why one was rejected.
+
+
+class OrderClient(ExchangeClient):
+    """Sends one command, and keeps it, because the report of a rejection lacks its values."""
+
+    def __init__(self, addresses: str, tls: str, account: int, name: str) -> None:
+        super().__init__(addresses, tls=tls, account=account, name=name)
+        self._tls = tls
+        self._sent = pb.Command()
+
+    async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+        """See :meth:`ExchangeClient.send`."""
+        (self._sent,) = commands
+        return await super().send(commands)
+
+    def show(
+        self, call: Callable[[ExchangeClient], Awaitable[list[pb.Report]]], *, as_json: bool, sent: str = ""
+    ) -> Exit:
+        """Run ``call`` in a session, and print its reports as :func:`show_reports` does; returns the exit code."""
+
+        async def in_session() -> Exit:
+            async with self:
+                reports = await call(self)
+                if show_reports(reports, as_json=as_json, sent=sent):
+                    return Exit.OK
+                if words := await self._explain(reports[0].reason):
+                    complain(f"{reports[0].reason}: {words}")
+                return Exit.FAILED
+
+        return run(in_session())
+
+    async def _explain(self, reason: str) -> str:
+        leader = [self.session.leader]
+        async with ExchangeReader(leader, tls=self._tls, account=self.account, timeout_s=ATTEMPT_S) as reader:
+            facts = await read_facts(reader, self._sent)
+        channels = Channels(self._tls)
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            status = await ClusterStub(channels.get(self.session.leader)).Status(StatusRequest(), timeout=ATTEMPT_S)
+            facts = facts._replace(level=status.active_levels.machine)
+        await channels.close()
+        return explain_rejection(self._sent, reason, facts)

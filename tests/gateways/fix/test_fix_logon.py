@@ -8,8 +8,7 @@ import pytest
 
 from matchengine.gateways.fix.codec import Decoder, frame, pack
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
-from matchengine.gateways.fix.schedule import SessionSchedule
-from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.settings import SessionSchedule, SessionSettings
 from matchengine.gateways.fix.times import parse_time
 
 BEFORE, AFTER = "20270105-16:59:59", "20270105-17:00:00"

@@ -11,8 +11,7 @@ from tests.docs.page_blocks import run_by
 
 from matchengine.exchange.types import SelfTrade
 from matchengine.gateways.fix.fix_session import SECOND
-from matchengine.gateways.fix.schedule import SessionSchedule
-from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.settings import SessionSchedule, SessionSettings
 from matchengine.gateways.fix.settings_file import read_sessions
 
 ALICE = "[sessions.ALICE]\naccount = 1\n"

@@ -9,7 +9,7 @@ from engine_nodes import PATIENCE_S
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.errors import EngineError, UnknownOutcomeError
-from matchengine.replication.backends.hashicorp import pulse
+from matchengine.replication.backends.hashicorp import raft_process as pulse
 from matchengine.venue.client.exchange import ExchangeClient
 
 pytestmark = pytest.mark.integration

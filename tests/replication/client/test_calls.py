@@ -9,8 +9,8 @@ import pytest
 
 from matchengine.errors import BusyError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.connect import connect
 from matchengine.replication.client.grpc_calls import Calls, failure
+from matchengine.replication.client.leader_finder import connect
 from matchengine.replication.server.errors import failure_of
 
 NOBODY = "127.0.0.1:1"

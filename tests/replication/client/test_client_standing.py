@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from matchengine.cli import cluster
+from matchengine.cli.cluster import troubles_of
 from matchengine.cli.main import main
-from matchengine.cli.member_troubles import troubles_of
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.member_status import (

@@ -22,7 +22,7 @@ for _ in range(2):
 WARMED = """
 import resource
 from concurrent.futures import ThreadPoolExecutor
-from matchengine.replication.replica.warm_memory import warm_memory
+from matchengine.replication.replica.applier import warm_memory
 from matchengine.replication.host.run_node import keep_freed_memory
 
 def copy():

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from matchengine.replication.host.service_manager import STOPPING, tell_manager
+from matchengine.replication.host.run_node import STOPPING, tell_manager
 
 
 def test_a_manager_that_cannot_be_reached_keeps_no_node_from_stopping(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from matchengine.replication.server.strict import strict
+from matchengine.replication.server.checks import strict
 from matchengine.replication.transport.grpc_endpoints import services_of
 from matchengine.v1.machine_pb2_grpc import SessionsServicer, add_SessionsServicer_to_server
 

@@ -9,8 +9,14 @@ import pytest
 
 from matchengine.errors import NotLeaderError, UnknownOutcomeError
 from matchengine.replication.contracts.backend import Failure, Outcome
-from matchengine.replication.ingress.connection_watch import MAX_FAREWELL_S, MAX_IDLE_S, MAX_STUCK_S, ConnectionWatch
-from matchengine.replication.ingress.order_connection import CONNECTION_LIMITS, OrderConnection
+from matchengine.replication.ingress.order_connection import (
+    CONNECTION_LIMITS,
+    MAX_FAREWELL_S,
+    MAX_IDLE_S,
+    MAX_STUCK_S,
+    ConnectionWatch,
+    OrderConnection,
+)
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
     Close,

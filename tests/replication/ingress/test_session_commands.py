@@ -8,7 +8,7 @@ from hand_scheduler import HandScheduler
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.ingress.command_gatherer import CommandGatherer
-from matchengine.replication.ingress.session_commands import propose_checked
+from matchengine.replication.ingress.session_requests import propose_checked
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
     SessionCommand,

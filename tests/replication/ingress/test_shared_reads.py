@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.ingress.shared_reads import SharedReads
+from matchengine.replication.ingress.linearizable_read import SharedReads
 
 
 class Follower:

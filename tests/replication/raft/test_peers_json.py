@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from matchengine.replication.raft.types import Configuration, Server, Suffrage
-from matchengine.replication.storage.peers_json import parse_peers
+from matchengine.replication.storage.peers_file import parse_peers
 
 A = {"id": "a", "address": "h:1"}
 B = {"id": "b", "address": "h:2", "non_voter": True}

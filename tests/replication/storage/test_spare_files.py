@@ -5,7 +5,7 @@ import resource
 
 import pytest
 
-from matchengine.replication.storage.spare_files import SpareFiles
+from matchengine.replication.storage.files import SpareFiles
 
 
 @pytest.fixture

@@ -6,8 +6,7 @@ import asyncio
 
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse
 from matchengine.replication.transport.appends import Appender
-from matchengine.replication.transport.pending import Pending
-from matchengine.replication.transport.reachability import Reachability
+from matchengine.replication.transport.pending import Pending, Reachability
 from matchengine.replication.transport.wire import make_header
 
 DEADLINE_S = 10

@@ -10,7 +10,7 @@ from tests.replication.transport.conftest import PATIENT
 
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse
 from matchengine.replication.raft.types import Server
-from matchengine.replication.transport.reachability import Reachability
+from matchengine.replication.transport.pending import Reachability
 
 HEARTBEAT = AppendEntries(1, 0, 0, (), 0)
 AT_ONCE = msgspec.structs.replace(PATIENT, election_timeout_ms=0)

@@ -9,7 +9,7 @@ from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHER
 from matchengine.replication.ingress.command_gatherer import CommandGatherer, GatheringLimits
 from matchengine.replication.ingress.grouping import GroupingLimits
 from matchengine.replication.sessions import SessionLimits
-from matchengine.replication.sessions.gathered_execution import GatheredExecution
+from matchengine.replication.sessions.gathered import GatheredExecution
 from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 

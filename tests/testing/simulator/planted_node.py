@@ -26,8 +26,8 @@ from matchengine.exchange.matching_engine import MatchingEngine, _load_settings
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.ingress import linearizable_read
+from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.ingress.session_expiry import SessionExpiry
-from matchengine.replication.ingress.shared_reads import SharedReads
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import snapshot

@@ -32,7 +32,8 @@ from matchengine.replication.raft.membership import Membership
 from matchengine.replication.raft.outbox import Outbox
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.writes import Writes
-from matchengine.testing.simulator import ambush, watchdog
+from matchengine.testing.simulator import ambush
+from matchengine.testing.simulator import simulation as watchdog
 from matchengine.testing.simulator.context import USUAL_WORK
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.world import World

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from matchengine.cli.chaos import run_and_print
 from matchengine.replication.contracts.backend import EngineName
-from matchengine.tools.chaos.engine_choice import EngineChoice
+from matchengine.tools.chaos.nodes import EngineChoice
 from matchengine.tools.chaos.run import Least, Options
 from matchengine.tools.chaos.sandbox import run_inside
 from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane

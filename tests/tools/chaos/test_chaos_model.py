@@ -34,8 +34,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.accounts import pack_limits
 from matchengine.venue.server.instrument_rules import pack_rules
 from matchengine.venue.server.market_data import add_levels
-from matchengine.venue.server.open_orders import wire_order
-from matchengine.venue.server.translation import Translator
+from matchengine.venue.server.translation import Translator, wire_order
 
 SYMBOL = "ACME"
 NOTHING = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)

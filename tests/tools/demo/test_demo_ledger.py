@@ -5,7 +5,7 @@ import pytest
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, ExecType, Side
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerVerdict, levels_of
-from matchengine.tools.demo.flow import OrderFlow
+from matchengine.tools.demo.demonstration import OrderFlow
 
 NEW, TRADE, CANCELED = ExecType.NEW, ExecType.TRADE, ExecType.CANCELED
 BUY, SELL = Side.BUY, Side.SELL

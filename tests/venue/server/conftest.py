@@ -30,7 +30,7 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, serve
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
-from matchengine.venue.server import order_endings
+from matchengine.venue.server import node_exchange as order_endings
 from memory_engine import MemoryEngine, MemoryLog
 
 _RUNNER = pytest.StashKey[asyncio.Runner]()

@@ -9,7 +9,7 @@ from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERS
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 
 HOW = OrdType.LIMIT | TimeInForce.GTC << 4
 

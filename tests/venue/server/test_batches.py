@@ -18,7 +18,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.venue.server.batches import check_layout, check_orders
-from matchengine.venue.server.instruments import pack_instrument, parse_step
+from matchengine.venue.server.instrument_rules import pack_instrument, parse_step
 
 TOO_LARGE = BATCH_HEADER.size + (MAX_COMMANDS + 1) * COMMAND.size
 

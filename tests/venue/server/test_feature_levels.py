@@ -14,7 +14,7 @@ from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Level
 from matchengine.replication.host import feature_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Server, Suffrage
-from matchengine.replication.server.level_checks import require_level
+from matchengine.replication.server.checks import require_level
 from matchengine.replication.sessions import SessionMachine
 from matchengine.v1 import cluster_pb2
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, ClusterStub, add_ClusterServicer_to_server

@@ -27,7 +27,7 @@ from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExc
 from matchengine.venue.feeds import positions as positions_module
 from matchengine.venue.feeds.positions import AccountPositions
 from matchengine.venue.server import account_reports, book_changes, feeds, followers, level_changes, order_changes
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 
 
 async def test_trades_are_told_with_price_quantity_and_side(market):

@@ -9,7 +9,7 @@ import pytest
 
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.session_expiry import SessionExpiry
-from matchengine.replication.server.idle_sessions import end_idle_sessions, log_endings
+from matchengine.replication.server.sessions import end_idle_sessions, log_endings
 from matchengine.replication.sessions import (
     SessionLimits,
     SessionMachine,

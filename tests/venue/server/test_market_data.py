@@ -19,7 +19,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.venue.server import market_data
 from matchengine.venue.server.grants import require_order
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.market_data import MAX_LEVELS, MarketDataService
 
 INVALID = grpc.StatusCode.INVALID_ARGUMENT

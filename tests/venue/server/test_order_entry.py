@@ -27,7 +27,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
-from matchengine.venue.server import brief_answers, order_entry, translation
+from matchengine.venue.server import order_entry, translation
+from matchengine.venue.server import translation as brief_answers
 
 TOO_LARGE = BATCH_HEADER.size + (MAX_COMMANDS + 1) * COMMAND.size
 INVALID = grpc.StatusCode.INVALID_ARGUMENT

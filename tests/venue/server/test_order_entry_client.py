@@ -20,8 +20,8 @@ from matchengine.service import exchange_services
 from matchengine.venue.client import order_entry_stream
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.server import order_entry_port
+from matchengine.venue.server.batches import OrderRate
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.order_rate import OrderRate
 
 MAKERS = 1000
 

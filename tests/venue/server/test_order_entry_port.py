@@ -16,8 +16,7 @@ from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KI
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.ingress.connection_watch import MAX_FAREWELL_S, MAX_IDLE_S, MAX_STUCK_S
-from matchengine.replication.ingress.order_connection import CONNECTION_LIMITS
+from matchengine.replication.ingress.order_connection import CONNECTION_LIMITS, MAX_FAREWELL_S, MAX_IDLE_S, MAX_STUCK_S
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
     Close,
@@ -34,7 +33,6 @@ from matchengine.replication.ingress.order_frames import (
 )
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import SLICE_BYTES
-from matchengine.replication.server import leader_port
 from matchengine.replication.sessions import (
     SessionMachine,
     SessionStatus,
@@ -42,10 +40,11 @@ from matchengine.replication.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
+from matchengine.venue.server import binary_order_entry as leader_port
 from matchengine.venue.server import order_entry_port
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server.batches import OrderRate
+from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.order_rate import OrderRate
 
 OK = SessionStatus.OK
 

@@ -13,7 +13,7 @@ from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2 import OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client.exchange import BUY, ExchangeClient
-from matchengine.venue.server.order_rate import OrderRate
+from matchengine.venue.server.batches import OrderRate
 
 
 class Clock:

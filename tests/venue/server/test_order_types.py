@@ -12,7 +12,7 @@ from matchengine import sync
 from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, DAY, FOK, IOC, SELL
-from matchengine.venue.server import order_endings
+from matchengine.venue.server import node_exchange as order_endings
 
 
 def short(reports):

@@ -25,8 +25,9 @@ from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.feeds import trades as trades_module
 from matchengine.venue.feeds.feed import Feed, Span
 from matchengine.venue.feeds.history import AppliedBatch
-from matchengine.venue.server import feeds, followers, rests, trade_stream
-from matchengine.venue.server.instruments import pack_instrument
+from matchengine.venue.server import feeds, followers, trade_stream
+from matchengine.venue.server import followers as rests
+from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.work_share import WorkShare
 from matchengine.venue.typed_records import ReportRow, reason_name
 

@@ -10,8 +10,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from matchengine.exchange.types import SelfTrade
-from matchengine.gateways.fix.schedule import DAYS, SessionSchedule
-from matchengine.gateways.fix.settings import MAX_ACCOUNT, SessionSettings
+from matchengine.gateways.fix.settings import DAYS, MAX_ACCOUNT, SessionSchedule, SessionSettings
 from matchengine.util.user_files import read_toml
 
 _SELF_TRADES: Final = {each.name.lower().replace("_", "-"): each for each in SelfTrade}

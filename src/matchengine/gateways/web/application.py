@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from http import HTTPStatus
+from importlib.resources import files
+from importlib.resources.abc import Traversable
+from pathlib import PurePosixPath
 from typing import Any, Final
 
 import msgspec
@@ -22,13 +25,11 @@ from matchengine.gateways.web.connection import Room
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.limits import client_at
 from matchengine.gateways.web.market_streams import MarketStreams
-from matchengine.gateways.web.operations import OPERATIONS, ApiOperation
+from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, signed_call
 from matchengine.gateways.web.outcome import outcome_of
-from matchengine.gateways.web.page_files import page_routes
 from matchengine.gateways.web.parameters import Parameters, parse_form
 from matchengine.gateways.web.request_connection import RequestConnection
 from matchengine.gateways.web.signatures import unsigned
-from matchengine.gateways.web.signed_calls import signed_call
 
 MAX_BODY_BYTES: Final = 64 * 1024
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
@@ -133,3 +134,48 @@ def make_application(gateway: WebGateway) -> Starlette:
     ]
     routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]
     return Starlette(routes=routes, lifespan=lifespan, max_body_size=MAX_BODY_BYTES)
+
+
+# --- page files ----------------------------------------------------------------------------
+# The files of the page for browsers, and the limits that a browser enforces for them.
+
+_TYPES: Final = {
+    "": "text/plain; charset=utf-8",
+    ".css": "text/css; charset=utf-8",
+    ".html": "text/html; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
+    ".svg": "image/svg+xml",
+}
+#: Only files of this gateway are executed, and the page speaks with nothing else.
+_POLICY: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+)
+_HEADERS: Final = {
+    "Cache-Control": "no-cache",
+    "Content-Security-Policy": _POLICY,
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Referrer-Policy": "no-referrer",
+    "X-Content-Type-Options": "nosniff",
+}
+
+
+def _files_in(folder: Traversable, path: str = "") -> Iterator[tuple[str, bytes]]:
+    for each in folder.iterdir():
+        if each.is_dir():
+            yield from _files_in(each, f"{path}{each.name}/")
+        else:
+            yield path + each.name, each.read_bytes()
+
+
+def page_routes() -> list[Route]:
+    """``/`` and the files below ``/page/``."""
+    found = dict(_files_in(files("matchengine.gateways.web").joinpath("page")))
+
+    async def answer(request: Request) -> Response:
+        name = request.path_params.get("name", "index.html")
+        if name not in found:
+            return Response("there is no such file\n", 404, media_type="text/plain")
+        return Response(found[name], headers={**_HEADERS, "Content-Type": _TYPES[PurePosixPath(name).suffix]})
+
+    return [Route("/", answer), Route("/page/{name:path}", answer)]

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web import market_methods as market
 from matchengine.gateways.web import order_methods as order
+from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.market_feeds import now_ms
+from matchengine.gateways.web.order_session import TIMEOUT_S
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.gateways.web.signatures import authenticate
 
 #: The weight of a method that answers with up to 1,000 rows.
 _LIST: Final = 5
@@ -58,3 +65,19 @@ OPERATIONS: Final = (
     ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True, weight=_LIST),
     ApiOperation("GET", "account", "account.status", order.account, is_signed=True),
 )
+
+
+# --- signed calls --------------------------------------------------------------------------
+# Which account sends a request.
+
+
+def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
+    """A request whose signature is right; ApiError for any other."""
+    if not key:
+        raise ApiError(-2014, "API-key format invalid.", 401)
+    parameters, found = Parameters(values), keys.find(key)
+    account = authenticate(found, payloads, parameters, now_ms())
+    deadline_s, name = asyncio.get_running_loop().time() + TIMEOUT_S, bytes.fromhex(parameters.text("signature"))
+    return Call(
+        parameters, account, deadline_s, f"account {account}", found, name, parameters.optional("explain") == "true"
+    )

@@ -25,7 +25,7 @@ from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import KeyedBatch
-from matchengine.venue.client.partners import partner_number
+from matchengine.venue.client.feeds import partner_number
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
 
 _MOST_ROWS: Final = 1000

@@ -17,12 +17,11 @@ from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.frames import StreamEvents
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.operations import OPERATIONS
+from matchengine.gateways.web.operations import OPERATIONS, signed_call
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.shared_feed import Subscriber
 from matchengine.gateways.web.signatures import payloads_of
-from matchengine.gateways.web.signed_calls import signed_call
 
 _OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS}
 #: Requests of one connection that are under way; further ones are not read meanwhile.

@@ -5,17 +5,20 @@ An entry holds a batch of a client, or many small commands, so this is next to n
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from itertools import permutations
 from time import perf_counter_ns
-from typing import Final
+from typing import Any, Final, NamedTuple, TypeAlias
 
+import grpc
 from google_crc32c import extend
 
+from matchengine.replication.admission.guard import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.state_machine import Execution
-from matchengine.replication.host.counted_calls import CountedCalls
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Entry, Role
 from matchengine.replication.sessions import SessionMachine
@@ -174,3 +177,58 @@ class _MeasuredExecution:
             self._measurements.apply.add(self._spent_ns)
             self._measurements.answers.add(self._time_ns, chunks)
         return chunks
+
+
+# --- counted calls -------------------------------------------------------------------------
+# Counts the gRPC calls of clients by method and status, for the metrics of a node.
+
+
+class CountedCalls:
+    """``ended`` counts calls by method and status.  ``durations`` has those with one request and one answer."""
+
+    def __init__(self) -> None:
+        self.ended: Counter[tuple[str, str]] = Counter()
+        self.durations = Histogram()
+
+    def observe(self, serve: Serve, method: str, is_single: bool) -> Serve:
+        """``serve``, with its calls counted; ``is_single`` if they have one request and one answer."""
+        name = method.removeprefix("/")
+
+        async def counted(requests: Any, context: Any) -> Any:
+            with self._counting(name, context, is_timed=is_single):
+                return await serve(requests, context)
+
+        return counted
+
+    @contextmanager
+    def _counting(self, method: str, context: Any, *, is_timed: bool) -> Iterator[None]:
+        started, code = perf_counter_ns(), grpc.StatusCode.UNKNOWN
+        try:
+            yield
+            code = grpc.StatusCode.OK
+        except asyncio.CancelledError:
+            code = grpc.StatusCode.CANCELLED
+            raise
+        finally:
+            self.ended[method, (context.code() or code).name] += 1
+            if is_timed:
+                self.durations.add(perf_counter_ns() - started)
+
+
+# --- metrics -------------------------------------------------------------------------------
+# What a service adds to the metrics of its node.
+
+#: Returns a number, or several by the value of the metric's label.
+ReadMetric: TypeAlias = Callable[[], float | Mapping[str, float]]
+
+
+class Metric(NamedTuple):
+    """One metric; ``name`` comes without the prefix ``matchengine_``, and ends with ``_total`` if it only grows.
+
+    ``read()`` is called for each page, on the node's thread and between two commands of the state machine.
+    """
+
+    name: str
+    text: str
+    read: ReadMetric
+    label: str = ""

@@ -18,7 +18,7 @@ from matchengine.replication.auth.folder import TlsFolder, current
 from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host.futures import settler
-from matchengine.replication.ingress.shared_reads import SharedReads
+from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.v1.cluster_pb2 import ReadIndexRequest, StatusRequest

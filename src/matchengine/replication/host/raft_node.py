@@ -44,8 +44,7 @@ from matchengine.replication.host.futures import settler
 from matchengine.replication.host.grouped_proposals import GroupedProposals
 from matchengine.replication.host.grpc_log import quiet_grpc
 from matchengine.replication.host.loop_scheduler import LoopScheduler
-from matchengine.replication.host.measurements import MeasuredMachine, Measurements
-from matchengine.replication.host.metrics import Metric, ReadMetric
+from matchengine.replication.host.measurements import MeasuredMachine, Measurements, Metric, ReadMetric
 from matchengine.replication.host.peer_calls import LeaderReader
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.command_gatherer import CommandGatherer

@@ -6,15 +6,17 @@ import asyncio
 import ctypes
 import gc
 import logging
+import os
 import signal
+import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from matchengine.replication.admission.connection_limit import allow_files
-from matchengine.replication.host.service_manager import READY, STOPPING, tell_manager
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
+
 
 logger = logging.getLogger(__name__)
 
@@ -71,3 +73,24 @@ def keep_freed_memory() -> None:
     if hasattr(library, "mallopt"):  # only glibc has it
         library.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
         library.mallopt(_M_MMAP_THRESHOLD, _LARGEST_KEPT_BYTES)
+
+
+# --- service manager -----------------------------------------------------------------------
+# Tells systemd how the start of this process goes (``sd_notify``).
+
+READY: Final = "READY=1"
+STOPPING: Final = "STOPPING=1"
+
+
+def tell_manager(state: str) -> None:
+    """Send ``state`` to the service manager; does nothing if none has started this process."""
+    address = os.environ.get("NOTIFY_SOCKET", "")
+    if not address:
+        return
+    place = f"\0{address[1:]}" if address.startswith("@") else address
+    try:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.sendto(state.encode(), place)
+    except OSError as error:  # the node must run and stop all the same
+        fields = {"state": state, "address": address, "error": error.strerror or error}
+        logger.warning("the service manager cannot be told %(state)s at %(address)s: %(error)s", fields)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from matchengine.errors import NotLeaderError
+from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.ingress.contracts import ReadSource
 from matchengine.replication.raft.types import Index
 
@@ -28,3 +31,48 @@ async def wait_readable(node: ReadSource, index: Index) -> Index:
         # A later command was begun, or a snapshot has come, between the event and this coroutine's turn.
         await node.reach(index)
     return node.applied
+
+
+# --- shared reads --------------------------------------------------------------------------
+# Lets the reads of a follower share their questions to the leader.
+#
+# With a question for each read, some hundred reads take a busy leader longer than a question may take.  They would all
+# fail, be repeated by their clients, and fail again.
+#
+# Rules of this file.  A read gets the answer to a question that was sent after the read had arrived (thesis, section
+# 6.4).  One question to the known leader is under way at most.
+
+
+class SharedReads:
+    """``ask(leader_address, done)`` asks for one read index, and calls ``done`` once, also after a failure."""
+
+    def __init__(self, ask: Callable[[str, Settle[Index]], None]) -> None:
+        self._ask = ask
+        #: Where the last question is under way; "" when it has ended.
+        self._asked = ""
+        self._questions = 0
+        #: The reads that have arrived since it was sent.
+        self._waiting: list[Settle[Index]] = []
+
+    def add(self, leader_address: str, done: Settle[Index]) -> None:
+        """``done`` gets an index from which a read that arrives now is linearizable, or the failure of the question."""
+        self._waiting.append(done)
+        # Also if a former leader has not answered yet: it may never do so.
+        if leader_address != self._asked:
+            self._send(leader_address)
+
+    def _send(self, leader_address: str) -> None:
+        reads, self._waiting = self._waiting, []
+        self._asked = leader_address
+        self._questions += 1
+        number = self._questions
+
+        def ended(result: Index | Failure) -> None:
+            if number == self._questions:
+                self._asked = ""
+                if self._waiting:
+                    self._send(leader_address)
+            for done in reads:
+                done(result)
+
+        self._ask(leader_address, ended)

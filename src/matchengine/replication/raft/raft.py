@@ -49,10 +49,9 @@ from matchengine.replication.raft.proposals import (
     TransferLeadership,
 )
 from matchengine.replication.raft.ready import Finished, Ready
-from matchengine.replication.raft.senders import identified, may_hand_over
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.status import Status, status_of
-from matchengine.replication.raft.terms import enter_if_newer
+from matchengine.replication.raft.terms import enter_if_newer, identified, may_hand_over
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, HardState, Restored, Role
 from matchengine.replication.raft.voting import answer_pre_vote, answer_vote
 

@@ -12,8 +12,7 @@ from matchengine.replication.raft.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from matchengine.replication.raft.senders import ballot_name
-from matchengine.replication.raft.terms import enter_if_newer
+from matchengine.replication.raft.terms import ballot_name, enter_if_newer
 from matchengine.replication.raft.types import ServerId
 
 Ballot: TypeAlias = RequestVote | RequestPreVote

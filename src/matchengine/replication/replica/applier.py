@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from heapq import heappop, heappush
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -28,8 +29,6 @@ from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
 from matchengine.replication.replica.contracts import Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
-from matchengine.replication.replica.waiting_reads import WaitingReads
-from matchengine.replication.replica.warm_memory import PIECE_BYTES, warm_memory
 from matchengine.replication.storage.contracts import SnapshotStore
 from matchengine.util.answers import Answer
 
@@ -460,3 +459,61 @@ def write_snapshot(snapshots: SnapshotStore, meta: SnapshotMeta, chunks: Iterato
         sink.abort()
         raise
     return sink.commit()
+
+
+# --- waiting reads -------------------------------------------------------------------------
+# Reads that wait for the state machine to apply an index.
+
+
+class WaitingReads:
+    """Waiting reads, sorted by their indexes, and then by their arrival."""
+
+    def __init__(self) -> None:
+        # A heap: each batch that is applied looks at the next read only, also if thousands wait for a later one.
+        self._waiting: list[tuple[Index, int, Done]] = []
+        self._numbers = count()
+        self._furthest: Index = 0
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    @property
+    def furthest(self) -> Index:
+        """The highest index that a read waits for, or 0."""
+        return self._furthest if self._waiting else 0
+
+    def add(self, index: Index, done: Done) -> None:
+        """Add a read that waits for ``index``."""
+        self._furthest = max(self.furthest, index)
+        heappush(self._waiting, (index, next(self._numbers), done))
+
+    def release(self, applied: Index) -> None:
+        """Answer the reads for indexes up to ``applied``, with ``applied``."""
+        while self._waiting and self._waiting[0][0] <= applied:
+            heappop(self._waiting)[2](Outcome(applied))
+
+    def fail(self, failure: Failure) -> None:
+        """Fail all waiting reads."""
+        waiting, self._waiting = self._waiting, []
+        for _, _, done in sorted(waiting, key=lambda read: read[:2]):
+            done(failure)
+
+
+# --- warm memory ---------------------------------------------------------------------------
+# Gets memory from the system before it is needed.
+#
+# The page faults of new memory take several times as long as a copy into it.  A node's allocator keeps what is freed,
+# for the thread that has used it (see ``runtime.run_node.keep_freed_memory``).
+
+#: Less memory than this is not worth it: its page faults take a few milliseconds.
+PIECE_BYTES: Final = 4 * 1024 * 1024
+#: The allocator keeps less than 64 MiB.
+_MOST_PIECES: Final = 15
+
+
+def warm_memory(size: int) -> None:
+    """Write to about ``size`` bytes of new memory, and free them."""
+    parts = [bytes(PIECE_BYTES // 16)] * 16
+    # ``join`` lets other threads run while it writes so much.
+    pieces = [b"".join(parts) for _ in range(min(size // PIECE_BYTES + 1, _MOST_PIECES))]
+    pieces.clear()

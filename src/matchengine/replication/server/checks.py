@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import grpc
+
+from matchengine.errors import NotLeaderError, RefusedError
+from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.server.errors import abort
+from matchengine.replication.transport.strict import strict as strict_for
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
 
 
 def require_positive(field: str, value: int) -> None:
@@ -26,3 +37,48 @@ def check_numbering(session_id: int, sequence: int, acknowledged: int) -> None:
     raise InvalidArgumentError(
         f"acknowledged: {acknowledged} is not below the sequence {sequence}, which has no answer yet"
     )
+
+
+# --- level checks --------------------------------------------------------------------------
+# Refuses, before it gets into the log, what the cluster's feature level does not support yet.
+
+
+async def require_level(node: RaftNode, what: str, *, library: int = 0, machine: int = 0) -> None:
+    """Raise RefusedError unless the cluster's feature level has ``what``, a noun that clients read.
+
+    A node that does not lead may know an older level than the one in force, so it raises NotLeaderError instead, and
+    its client asks the leader.  A new leader may not have applied its log yet, so it does that first.
+    """
+    needed, active = Levels(library, machine), node.feature_levels.active
+    if active is not None and active.covers(needed):
+        return
+    if active is None:
+        raise RefusedError(f"{what}: this cluster has no feature levels, because its commands carry no client sessions")
+    if not node.is_leader:
+        raise NotLeaderError(node.leader_id, node.leader_address)
+    await node.read_index()
+    active = node.feature_levels.active or active
+    if active.covers(needed):
+        return
+    raise RefusedError(
+        f"{what}: this needs feature level {needed}, and the cluster is at {active}; "
+        "`matchengine cluster upgrade` raises it once every member runs a program that is new enough"
+    )
+
+
+# --- strict --------------------------------------------------------------------------------
+# Requests that cannot be parsed: gRPC's own answer, UNKNOWN, would tell clients that a retry may help.
+
+
+def strict(server: grpc.aio.Server) -> grpc.aio.Server:
+    """``server``, for adding services whose unary methods refuse unparsable requests with INVALID_ARGUMENT."""
+    return strict_for(server, _refuse)
+
+
+def unparsable() -> InvalidArgumentError:
+    """The error for a request that is not a message of its method."""
+    return InvalidArgumentError("request: cannot be parsed as this method's message")
+
+
+async def _refuse(context: grpc.aio.ServicerContext[Any, Any]) -> NoReturn:
+    await abort(context, unparsable())

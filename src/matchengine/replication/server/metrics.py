@@ -27,8 +27,7 @@ from matchengine.util.histogram import BOUNDS_S, Histogram
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.backend import EngineStatus, LogFigures
-    from matchengine.replication.host.counted_calls import CountedCalls
-    from matchengine.replication.host.measurements import Measurements
+    from matchengine.replication.host.measurements import CountedCalls, Measurements
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.replication.raft.settings import Timing
 

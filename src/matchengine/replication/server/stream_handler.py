@@ -17,8 +17,8 @@ from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.ingress.contracts import CommandRequest, Commands, StreamTransport
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import RequestStream
+from matchengine.replication.server.checks import unparsable
 from matchengine.replication.server.errors import abort
-from matchengine.replication.server.strict import unparsable
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 
 Q = TypeVar("Q", bound=CommandRequest)

@@ -48,8 +48,7 @@ from matchengine.replication.sessions.envelopes import (
     encode_answer,
     expanded_size,
 )
-from matchengine.replication.sessions.gathered import decode_commands
-from matchengine.replication.sessions.gathered_execution import GatheredExecution
+from matchengine.replication.sessions.gathered import GatheredExecution, decode_commands
 from matchengine.replication.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable

@@ -10,8 +10,14 @@ from typing import Any, Final
 import grpc
 
 from matchengine.replication.raft.messages import AppendEntries
-from matchengine.replication.transport.pending import BROKEN, Decode, Pending, raise_if_cancelled, reason_of
-from matchengine.replication.transport.reachability import Reachability
+from matchengine.replication.transport.pending import (
+    BROKEN,
+    Decode,
+    Pending,
+    Reachability,
+    raise_if_cancelled,
+    reason_of,
+)
 from matchengine.replication.transport.wire import WireError, encode_append_entries
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable, Coroutine
-from typing import Any, Final
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from typing import Any, Final, TypeAlias
 
 import grpc
 import msgspec
@@ -22,19 +23,26 @@ from matchengine.replication.raft.messages import (
 )
 from matchengine.replication.raft.pace import WIDEST
 from matchengine.replication.raft.settings import Timing
-from matchengine.replication.raft.types import Server, ServerId
+from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.transport.appends import Appender
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.grpc_endpoints import peer_channel
-from matchengine.replication.transport.outbound_snapshot import OpenSnapshot, send_snapshot
-from matchengine.replication.transport.pending import BROKEN, Pending, raise_if_cancelled, reason_of
-from matchengine.replication.transport.reachability import Reachability
+from matchengine.replication.transport.pending import (
+    BROKEN,
+    Decode,
+    Pending,
+    Reachability,
+    raise_if_cancelled,
+    reason_of,
+)
 from matchengine.replication.transport.wire import (
     WireError,
     decode_response,
+    encode_install_snapshot,
     encode_request_pre_vote,
     encode_request_vote,
+    encode_snapshot_data,
     encode_timeout_now,
     make_header,
 )
@@ -286,3 +294,56 @@ def _is_too_old(request: Request, error: BaseException) -> bool:
     if not isinstance(request, RequestPreVote) or not isinstance(error, grpc.aio.AioRpcError):
         return False
     return error.code() is grpc.StatusCode.UNIMPLEMENTED or _UNEXPECTED_COMMAND in (error.details() or "")
+
+
+# --- outbound snapshot ---------------------------------------------------------------------
+# Sending a snapshot to a peer.
+
+#: The size of a snapshot and its bytes, in chunks of any length; may block.
+OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
+
+_CHUNK_BYTES: Final = 64 * 1024
+#: Time limit for a peer to accept one chunk, in seconds.
+_PROGRESS_S: Final = 10.0
+#: Time limit for the response, in seconds: the peer first stores the snapshot and restores its state machine.
+_ANSWER_S: Final = 300.0
+
+
+async def send_snapshot(
+    stub: RaftTransportStub,
+    header: pb.RPCHeader,
+    decode: Decode,
+    request: InstallSnapshot,
+    open_snapshot: OpenSnapshot,
+) -> Response:
+    """Send the snapshot; returns the response.  Raises errors of the store and of the call, and TimeoutError."""
+    size, chunks = await asyncio.to_thread(open_snapshot, request.snapshot)
+    call = stub.InstallSnapshot()
+    try:
+        # A peer that refuses the snapshot responds before the end of the data.
+        with contextlib.suppress(*BROKEN):
+            await _send(call, encode_install_snapshot(header, request, size), chunks)
+        raise_if_cancelled()
+        async with asyncio.timeout(_ANSWER_S):
+            return decode(request, await call)
+    finally:
+        call.cancel()
+
+
+async def _send(call: Any, first: pb.InstallSnapshotRequest, chunks: Iterator[bytes]) -> None:
+    await _write(call, first)
+    async for chunk in _read(chunks):
+        for start in range(0, len(chunk), _CHUNK_BYTES):
+            await _write(call, encode_snapshot_data(first.rpc_header, chunk[start : start + _CHUNK_BYTES]))
+    await call.done_writing()
+
+
+async def _write(call: Any, message: pb.InstallSnapshotRequest) -> None:
+    async with asyncio.timeout(_PROGRESS_S):
+        await call.write(message)
+
+
+async def _read(chunks: Iterator[bytes]) -> AsyncIterator[bytes]:
+    """The chunks, which are read on another thread."""
+    while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
+        yield chunk

@@ -15,8 +15,7 @@ from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.faults import Faults
 from matchengine.testing.simulator.host import End, Host
 from matchengine.testing.simulator.moments import Moment
-from matchengine.testing.simulator.timeline import MS, SECOND
-from matchengine.testing.simulator.trace_columns import WORLD
+from matchengine.testing.simulator.timeline import MS, SECOND, WORLD
 from matchengine.testing.simulator.world import World
 
 Deed: TypeAlias = Callable[[Host, Chance], str]

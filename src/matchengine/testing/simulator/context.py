@@ -16,8 +16,7 @@ from matchengine.replication.sessions import SessionLimits
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.invariants import InvariantError
 from matchengine.testing.simulator.moments import Moment, Traps
-from matchengine.testing.simulator.timeline import MS, SECOND, Timeline
-from matchengine.testing.simulator.trace_columns import Trace
+from matchengine.testing.simulator.timeline import MS, SECOND, Timeline, Trace
 from matchengine.testing.simulator.workloads import Workload
 
 _SLOW_TIMING: Final = 0.1

@@ -22,8 +22,7 @@ from matchengine.replication.ingress.order_frames import (
     decode_response,
 )
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.replication.ingress.session_commands import CommandNode, propose_checked
-from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.session_requests import CommandNode, SessionRequests, propose_checked
 from matchengine.replication.sessions import SessionCommand
 from matchengine.testing.simulator.invariants import PROGRESS
 from matchengine.testing.simulator.simulated_process import SimulatedProcess

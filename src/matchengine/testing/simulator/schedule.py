@@ -11,8 +11,7 @@ from typing import Final
 
 from matchengine.testing.simulator.ambush import Ambushes
 from matchengine.testing.simulator.faults import Fault, Faults
-from matchengine.testing.simulator.timeline import MS
-from matchengine.testing.simulator.trace_columns import WORLD
+from matchengine.testing.simulator.timeline import MS, WORLD
 from matchengine.testing.simulator.world import World
 
 #: Some seeds have a fault every few milliseconds, others one in several seconds.

@@ -16,10 +16,10 @@ from matchengine.replication.contracts.backend import Done, Failure, Outcome, Se
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.command_gatherer import CommandGatherer
 from matchengine.replication.ingress.contracts import PendingOutcome
+from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.ingress.request_stream import RequestStream, answer
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
-from matchengine.replication.ingress.shared_reads import SharedReads
 from matchengine.replication.ingress.slices import slices
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
@@ -144,7 +144,7 @@ class _EdgeNode:
     """A process as the edge sees it.
 
     See :class:`matchengine.replication.ingress.contracts.EdgeNode`, ``ReadSource`` there, and
-    :class:`matchengine.replication.ingress.session_commands.CommandNode`.
+    :class:`matchengine.replication.ingress.session_requests.CommandNode`.
     """
 
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:

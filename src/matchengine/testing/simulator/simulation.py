@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import logging
+import signal
+import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
+from types import FrameType, TracebackType
+from typing import Any, Final, Self
 
 import msgspec
 
@@ -19,6 +22,7 @@ from matchengine.testing.simulator.invariants import (
     IDLE_SESSIONS,
     MEMORY,
     PROGRESS,
+    STEPS_END,
     UNEXPECTED,
     InvariantError,
 )
@@ -27,9 +31,7 @@ from matchengine.testing.simulator.oracle import digest
 from matchengine.testing.simulator.schedule import Schedule
 from matchengine.testing.simulator.session_rules import idle_longer_than
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
-from matchengine.testing.simulator.timeline import SECOND
-from matchengine.testing.simulator.trace_columns import WORLD
-from matchengine.testing.simulator.watchdog import Watchdog
+from matchengine.testing.simulator.timeline import SECOND, WORLD, Timeline
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
 from matchengine.testing.simulator.world import World
 
@@ -276,3 +278,47 @@ def named(kinds: Sequence[str]) -> tuple[Fault, ...]:
     if unknown:
         raise ValueError(f"faults: {', '.join(unknown)} is not one of {', '.join(known)}")
     return tuple(known[kind] for kind in dict.fromkeys(kinds))
+
+
+# --- watchdog ------------------------------------------------------------------------------
+# Ends a step that hangs because of an endless loop in the product.
+
+#: The timer strikes whenever this process has used so much CPU time; a step takes less than a thousandth of that.
+_INTERVAL_S: Final = 1.0
+_STRIKES: Final = 3
+
+
+class Watchdog:
+    """A context in which a step of ``timeline`` that takes seconds of CPU time fails.
+
+    Only the main thread can be interrupted; elsewhere nothing is watched.
+    """
+
+    def __init__(self, timeline: Timeline) -> None:
+        self._timeline = timeline
+        self._step = -1
+        self._strikes = 0
+        self._before: Any = None
+        self._is_on = threading.current_thread() is threading.main_thread()
+
+    def __enter__(self) -> Self:
+        if self._is_on:
+            self._before = signal.signal(signal.SIGVTALRM, self._look)
+            signal.setitimer(signal.ITIMER_VIRTUAL, _INTERVAL_S, _INTERVAL_S)
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._is_on:
+            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+            signal.signal(signal.SIGVTALRM, self._before)
+
+    def _look(self, _signal: int, frame: FrameType | None) -> None:
+        if self._timeline.steps != self._step:
+            self._step, self._strikes = self._timeline.steps, 0
+            return
+        self._strikes += 1
+        if self._strikes >= _STRIKES:
+            place = frame.f_code.co_qualname if frame is not None else "an unknown place"
+            raise InvariantError(STEPS_END, f"step {self._step} does not end; it is in {place}")

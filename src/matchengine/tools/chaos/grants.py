@@ -15,7 +15,7 @@ import msgspec
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import Reason
 from matchengine.tools.chaos.call_history import Record, Submit, words
-from matchengine.tools.chaos.certificates import trader_name
+from matchengine.tools.chaos.nodes import trader_name
 from matchengine.venue.client.exchange import ExchangeClient
 
 _OPEN_S: Final = 5.0

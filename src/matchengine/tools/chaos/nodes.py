@@ -7,21 +7,27 @@ import contextlib
 import shutil
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from importlib.util import find_spec
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from matchengine.cluster.processes import ChildProcess
+from matchengine.cluster.processes import ChildProcess, node_command
 from matchengine.errors import ClusterError, MatchEngineError
+from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.tools.chaos.certificates import Certificates
+from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.raft.settings import HASHICORP
 from matchengine.tools.chaos.disks import SmallDisk
-from matchengine.tools.chaos.engine_choice import EngineChoice
 from matchengine.tools.chaos.network import NetworkHost, inside
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+
+if TYPE_CHECKING:
+    from matchengine.replication.auth.authority import Authority
+
 
 PORT: Final = 50051
 _POLL_S: Final = 0.05
@@ -176,3 +182,74 @@ async def occupied(place: Place) -> AsyncIterator[None]:
         yield
     finally:
         place.is_busy = False
+
+
+# --- engine choice -------------------------------------------------------------------------
+# The engine of each node: matchengine, hashicorp, or both in one cluster.
+
+
+class EngineChoice:
+    """Starts nodes on one engine; without ``profile``, with the engine's default."""
+
+    def __init__(self, engine: EngineName, profile: str = "") -> None:
+        self.name = engine
+        self._engine = engine
+        self._profile = profile
+
+    def command(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:
+        """The command line for the first start and for every restart; ``tls`` is the folder of the certificate."""
+        options = node_command(
+            node_id, address, data_dir, bootstrap=bootstrap, engine=self._engine, profile=self._profile
+        )
+        # Without certificates, the network is one of this run alone.
+        return [*options, "--tls", tls] if tls else [*options, "--insecure"]
+
+
+def engines_named(names: Sequence[str]) -> tuple[EngineChoice, ...]:
+    """The engines with these names; different engines get the same timing.  Raises ValueError for an unknown name."""
+    for name in names:
+        if name not in tuple(EngineName):
+            raise ValueError(f"--engine {name!r} is not one of {', '.join(EngineName)}")
+    profile = HASHICORP.name if len(set(names)) > 1 else ""
+    return tuple(EngineChoice(EngineName(name), profile) for name in names)
+
+
+# --- certificates --------------------------------------------------------------------------
+# Certificates for the nodes and clients of a run.
+
+#: The package that makes them, which is optional.
+_PACKAGE: Final = "cryptography"
+_DAYS: Final = 2
+
+
+class Certificates:
+    """An authority in ``folder``.
+
+    Each method returns the folder of a certificate, or ``""`` if the package that makes them is not installed: then the
+    run has none.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self._authority: Authority | None = None
+        if find_spec(_PACKAGE) is not None:
+            from matchengine.replication.auth.authority import found_authority  # noqa: PLC0415 - optional
+
+            self._authority = found_authority(folder, _DAYS)
+        #: Of the operator, who may do everything.
+        self.operator = self._issue(AccessRole.ADMIN, "operator")
+
+    def node(self, node_id: str) -> str:
+        """That of a node."""
+        return self._issue(AccessRole.NODE, node_id)
+
+    def trader(self, account: int) -> str:
+        """That of the trader for whom :func:`trader_name` gives the name."""
+        return self._issue(AccessRole.TRADER, trader_name(account))
+
+    def _issue(self, role: AccessRole, name: str) -> str:
+        return "" if self._authority is None else str(self._authority.issue(Identity(role, name), (), _DAYS))
+
+
+def trader_name(account: int) -> str:
+    """The name of the trader with this account."""
+    return f"t{account}"

@@ -31,15 +31,12 @@ from matchengine.tools.chaos.call_history import (
     Submit,
     open_order_of,
 )
-from matchengine.tools.chaos.certificates import Certificates
-from matchengine.tools.chaos.early_checks import EarlyChecks
-from matchengine.tools.chaos.engine_choice import EngineChoice
 from matchengine.tools.chaos.fault_injector import FaultInjector
 from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
-from matchengine.tools.chaos.judge import Finding, judge
+from matchengine.tools.chaos.judge import EarlyChecks, Finding, judge
 from matchengine.tools.chaos.network import HostNetwork
-from matchengine.tools.chaos.nodes import ChaosCluster, Place
+from matchengine.tools.chaos.nodes import Certificates, ChaosCluster, EngineChoice, Place
 from matchengine.tools.chaos.operator import ChaosOperator
 from matchengine.tools.chaos.relay import Relay
 from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts

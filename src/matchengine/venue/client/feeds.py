@@ -10,7 +10,8 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import grpc
 
-from matchengine.errors import ForbiddenError, GapError, NoLeaderError
+from matchengine.errors import ForbiddenError, GapError, NoLeaderError, RefusedError
+from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.grpc_calls import is_silence
@@ -304,3 +305,16 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
 def _require_no_gap(response: TradeBatch | ReportBatch, what: str, after: int | None) -> None:
     if response.gap:
         raise GapError(f"{what}: those after sequence {after} are no longer known; begin again without it")
+
+
+# --- partners ------------------------------------------------------------------------------
+# Orders of which one cancels the other.
+
+
+def partner_number(text_id: str) -> int:
+    """The ``partner`` of a new order that names the order with this client id; RefusedError if it cannot be one."""
+    number = number_of(text_id)
+    if not number:
+        rule = f"1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
+        raise RefusedError(f"client order id: {text_id[: MAX_TEXT_ID + 1]!r} is not {rule}")
+    return number

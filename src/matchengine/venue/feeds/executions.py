@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from matchengine.exchange.kernel.find_report import find_trade
+from matchengine.exchange.kernel.find_report import find_last_report, find_trade
 from matchengine.exchange.layout import REPORT
+from matchengine.exchange.matching_engine import TWO_32, TWO_64, signed
+from matchengine.exchange.types import ExecType
+from matchengine.util.answers import pieces
 from matchengine.venue.feeds.history import reports_of
-from matchengine.venue.feeds.trade_search import REPORTS_PER_PIECE, pieces_behind, trades_in
 
 if TYPE_CHECKING:
-    from matchengine.venue.feeds.feed import Feed
+    from matchengine.venue.feeds.feed import Feed, Span
     from matchengine.venue.feeds.history import History
+
 
 #: Batches that are searched without a pause.
 _BATCHES: Final = 256
@@ -81,3 +84,55 @@ def _trade_in(chunk: bytes, start: int, trade_id: int) -> Iterator[int]:
     while (at := find_trade(chunk, start, trade_id)) >= 0:
         yield at
         start = at + REPORT.size
+
+
+# --- finished orders -----------------------------------------------------------------------
+# What became of an order that is no longer open.
+
+#: Batches that are searched without a pause.
+
+
+def last_report(
+    history: History, order_id: int, account: int, cl_ord_id: int, end: int
+) -> Generator[None, None, bytes | None]:
+    """The last report about an order, packed, by its id or, if that is 0, by its name; pauses for other work.
+
+    None if there is none in the history before the position ``end``.
+    """
+    name = signed(order_id, TWO_64), signed(account, TWO_32), signed(cl_ord_id, TWO_64)
+    position, searched = end - 1, 0
+    while position >= history.begin:
+        for chunk, start in reversed(list(reports_of(history[position]))):
+            at = find_last_report(chunk, start, *name)
+            if at >= 0:
+                return chunk[at : at + REPORT.size]
+        position -= 1
+        searched += 1
+        if searched % _BATCHES == 0:
+            yield
+    return None
+
+
+# --- trade search --------------------------------------------------------------------------
+# Looks through the packed reports of a feed, in pieces that take a millisecond or two.
+
+#: Reports that are looked at without a pause; if all of them are about trades, it takes a millisecond or two.
+REPORTS_PER_PIECE: Final = 1024
+_TRADE: Final = bytes([ExecType.TRADE])
+
+
+def pieces_behind(spans: list[Span], sequence: int) -> Iterator[tuple[Span, bytes]]:
+    """The reports of an account's spans behind a sequence, in pieces, each with its span."""
+    for span in spans:
+        start = max(sequence - span.previous, 0) * REPORT.size
+        for data in pieces(span.records, REPORTS_PER_PIECE * REPORT.size, start):
+            yield span, data
+
+
+def trades_in(reports: bytes) -> Iterator[int]:
+    """Which of some packed reports are about trades, counted from 0."""
+    types = reports[:: REPORT.size]
+    place = types.find(_TRADE)
+    while place >= 0:
+        yield place
+        place = types.find(_TRADE, place + 1)

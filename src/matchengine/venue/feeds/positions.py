@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_RULES, REPORT
 from matchengine.exchange.types import CommandType, ExecType, Rule, Side
-from matchengine.venue.feeds.trade_search import REPORTS_PER_PIECE, pieces_behind, trades_in
+from matchengine.venue.feeds.executions import REPORTS_PER_PIECE, pieces_behind, trades_in
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from matchengine.replication.server.checks import strict
 from matchengine.replication.server.machine import machine_group
 from matchengine.replication.server.sessions import add_sessions
-from matchengine.replication.server.strict import strict
 from matchengine.venue.server.batches import check_layout
-from matchengine.venue.server.exchange_metrics import add_exchange_metrics
 from matchengine.venue.server.feeds import add_feeds
 from matchengine.venue.server.market_data import add_market_data
+from matchengine.venue.server.node_exchange import add_exchange_metrics
 from matchengine.venue.server.order_entry import add_order_entry
 
 if TYPE_CHECKING:

@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
+
+from matchengine.errors import BusyError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
+from matchengine.replication.admission.client_rate import ClientRate
+from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.checks import require_at_most
+from matchengine.replication.sessions import SessionMachine
 
 _unpack_header = BATCH_HEADER.unpack_from
 
@@ -45,3 +52,37 @@ def _refuse_header(version: int, kind: int, reserved: int) -> None:
     if kind != KIND_ORDERS:
         raise InvalidArgumentError(f"packed: kind {kind} is not {KIND_ORDERS}, a batch of orders")
     raise InvalidArgumentError(f"packed: reserved {reserved} is not 0")
+
+
+# --- order rate ----------------------------------------------------------------------------
+# Limits how many orders one client may send in a second, so that it does not slow down the others.
+#
+# This is a rule of each node, for its own sake.  Limits that hold for an account are in the log (``matchengine account
+# set --max-rate``).
+
+
+class OrderRate:
+    """Lets each client send ``limit`` orders a second, 0: any number.
+
+    Sessions of one certificate are one client.  Without certificates, sessions of one name are.
+    """
+
+    def __init__(self, machine: SessionMachine, limit: int, clock: Callable[[], float] = time.monotonic) -> None:
+        self._machine = machine
+        self._limit = limit
+        self._rate = ClientRate(limit, clock)
+
+    def take(self, session_id: int, orders: int) -> float:
+        """Count orders of a session; returns the time to wait before they go on, in seconds.
+
+        Raises BusyError, and counts nothing, if that is too long.
+        """
+        if not self._limit:
+            return 0.0
+        client = owner_of(self._machine.client_of(session_id) or "")
+        wait_s = self._rate.take(client, orders)
+        if wait_s is None:
+            raise BusyError(
+                f"orders: {client!r} sends more than {self._limit} a second, and that is the limit for one client"
+            )
+        return wait_s

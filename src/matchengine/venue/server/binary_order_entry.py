@@ -10,6 +10,7 @@ from matchengine.errors import MatchEngineError, NotLeaderError, StoppedError
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.contracts.backend import Done, Failure, Settle
 from matchengine.replication.contracts.failures import FailureReason
+from matchengine.replication.host.peer_calls import ask_order_entry
 from matchengine.replication.ingress.order_frames import (
     Close,
     ErrorCode,
@@ -21,18 +22,16 @@ from matchengine.replication.ingress.order_frames import (
     SessionReply,
 )
 from matchengine.replication.ingress.request_errors import IdleConnectionError
-from matchengine.replication.ingress.session_commands import propose_checked
-from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.session_requests import SessionRequests, propose_checked
 from matchengine.replication.server.checks import check_numbering
 from matchengine.replication.server.errors import failure_of
-from matchengine.replication.server.leader_port import LeaderPort
 from matchengine.replication.server.sessions import draw_session_id, open_session, sessions_of
 from matchengine.replication.sessions import SessionCommand, SessionStatus
-from matchengine.venue.server.batches import check_orders
-from matchengine.venue.server.order_rate import OrderRate
+from matchengine.venue.server.batches import OrderRate, check_orders
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
+
 
 logger = logging.getLogger(__name__)
 
@@ -140,3 +139,39 @@ class BinaryOrderEntry:
     def name_of(self, session_id: int) -> str:
         """The client name of an open session, for the log; "" for any other."""
         return self._machine.client_of(session_id) or ""
+
+
+# --- leader port ---------------------------------------------------------------------------
+# Where the leader takes binary order entry, as a follower tells its clients.
+
+_ASK_S: Final = 0.5
+#: Time until a leader that gave no address is asked again, in seconds.
+_REST_S: Final = 1.0
+
+
+class LeaderPort:
+    """The order-entry address of the leader that ``node`` knows.  The leader itself is asked, once in each term."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        #: After an election all clients come at once; one of them asks for all.
+        self._lock = asyncio.Lock()
+        self._leader = ""
+        self._term = 0
+        self._address = ""
+        self._ask_again_s = 0.0
+
+    async def find(self) -> None:
+        """Ask the leader, unless its address is known."""
+        async with self._lock:
+            status = await self._node.status()
+            now_s = asyncio.get_running_loop().time()
+            is_same = (status.leader_address, status.term) == (self._leader, self._term)
+            if not status.leader_address or (is_same and (self._address or now_s < self._ask_again_s)):
+                return
+            self._address = await ask_order_entry(status.leader_address, _ASK_S, self._node.tls)
+            self._leader, self._term, self._ask_again_s = status.leader_address, status.term, now_s + _REST_S
+
+    def address_of(self, leader: str) -> str:
+        """The order-entry address of the leader with this address for gRPC; "" if it is not known."""
+        return self._address if leader == self._leader else ""

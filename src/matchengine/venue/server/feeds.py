@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 from google.protobuf.message import DecodeError
 
 from matchengine.errors import MatchEngineError
+from matchengine.replication.server.checks import require_level, unparsable
 from matchengine.replication.server.errors import abort, streaming, unary
-from matchengine.replication.server.level_checks import require_level
-from matchengine.replication.server.strict import unparsable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsServicer, add_FeedsServicer_to_server
 from matchengine.venue.feeds.succession import first_behind, has_ended
@@ -18,7 +17,7 @@ from matchengine.venue.feeds.trades import RecentTrades
 from matchengine.venue.server.account_reports import ReportSource
 from matchengine.venue.server.book_changes import BookChanges, R
 from matchengine.venue.server.executions import Executions
-from matchengine.venue.server.followers import Followers
+from matchengine.venue.server.followers import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, Followers, rest
 from matchengine.venue.server.grants import require_account
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument, with_phase_changes
 from matchengine.venue.server.level_changes import LevelChanges
@@ -26,7 +25,6 @@ from matchengine.venue.server.many_reports import ManyReportsStream
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.order_changes import OrderChanges
-from matchengine.venue.server.rests import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, rest
 from matchengine.venue.server.trade_stream import TradeStream
 
 if TYPE_CHECKING:

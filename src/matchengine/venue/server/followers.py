@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from matchengine.venue.exchange_machine import RecordedExchange
     from matchengine.venue.feeds.feed import Feed
 
+
 #: Without news, each follower is told so after this time, in seconds.
 QUIET_S: Final = 4.0
 #: What a stream reads of a feed at a time, so that a slow client keeps little of it in memory.
@@ -255,3 +256,27 @@ class Followers:
         """Whether there is no time for any of the followers now."""
         shares = ((self.books, self.share), (self.accounts, self._traders_share))
         return all(share.is_used_up for feeds, share in shares if feeds.has_followers)
+
+
+# --- rests ---------------------------------------------------------------------------------
+# Lets the news of a busy feed gather, because a message costs node and client as much as hundreds of its records.
+
+#: After fewer news than this, the next ones go out at once.
+_FEW: Final = 512
+#: The rest for each report that was told.  From 100,000 reports a second on, rests grow to the longest.
+_REPORT_S: Final = 0.00001
+#: The longest rests.  An account waits for its reports, and a busy book is sent as a whole after each rest.
+REPORTS_S: Final = 0.05
+TRADES_S: Final = 0.1
+LEVELS_S: Final = 0.1
+ORDERS_S: Final = 0.5
+
+
+async def rest(feed: Feed, previous: int, sequence: int, longest_s: float) -> None:
+    """Wait after a follower has come from ``previous`` to ``sequence``.
+
+    It does not wait if as much again is there for it, or if the feed has no room for that much.
+    """
+    told = sequence - previous
+    if told > _FEW and feed.sequence - sequence < told and feed.start <= previous:
+        await asyncio.sleep(min(told * _REPORT_S, longest_s))

@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import asyncio
+import contextlib
+import time
+from typing import TYPE_CHECKING, Final
 
-from matchengine.replication.sessions import SessionMachine
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
+from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.replication.admission.looks import next_look
+from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.server.sessions import draw_session_id, sessions_of
+from matchengine.replication.sessions import SessionMachine, SessionStatus
+from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.types import Reason
     from matchengine.replication.host.raft_node import RaftNode
 
 
@@ -31,3 +42,51 @@ def engine_of(node: RaftNode) -> MatchingEngine:
     if isinstance(machine, SessionMachine) and isinstance(machine.inner, ExchangeStateMachine):
         return machine.inner.engine
     raise TypeError(f"machine: {type(machine).__name__} holds no exchange in sessions")
+
+
+# --- exchange metrics ----------------------------------------------------------------------
+# The metrics of the exchange on a node.
+
+
+def add_exchange_metrics(node: RaftNode) -> None:
+    """Show the exchange of ``node`` in its metrics."""
+    engine = engine_of(node)
+    text = "Whether the matching kernel is compiled; otherwise it is slow."
+    node.add_metric("kernel_is_compiled", text, lambda: IS_COMPILED)
+    node.add_metric("open_orders", "Open orders.", lambda: engine.totals()[0])
+    # The exchange's own counters: they are equal on all nodes, and survive restarts.
+    node.add_metric("orders_total", "Orders that the exchange has accepted.", lambda: engine.totals()[1])
+    node.add_metric("trades_total", "Trades of the exchange.", lambda: engine.totals()[2])
+    text = "Commands that were rejected, and orders that ended without a request, since this node restored a snapshot."
+    node.add_metric("rejects_total", text, lambda: _by_name(engine.reasons()), "reason")
+
+
+def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:
+    return {reason.name: count for reason, count in reasons.items()}
+
+
+# --- order endings -------------------------------------------------------------------------
+# Lets orders end by time while no commands arrive, which would do it on their way.
+
+_INTERVAL_S: Final = 0.25
+_NOTHING: Final = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
+
+
+async def end_orders(node: RaftNode) -> None:
+    """While this node leads, write an empty batch whenever an order should have ended; until cancelled."""
+    engine, requests = engine_of(node), SessionRequests(node, sessions_of(node))
+    changed = asyncio.Event()
+    node.on_leadership(lambda _: changed.set())
+    while True:
+        await next_look(_INTERVAL_S)
+        if not node.is_leader:
+            changed.clear()
+            await changed.wait()
+            continue
+        if not (node.machine_is_readable and 0 < engine.next_end() <= time.time_ns()):
+            continue
+        with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
+            opened = await requests.open("matchengine order endings", draw_session_id)
+            if opened.status is SessionStatus.OK:
+                await (await requests.propose(SubmitRequest(session_id=opened.value, sequence=1), _NOTHING))
+                await requests.close(opened.value)

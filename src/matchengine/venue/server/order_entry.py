@@ -21,9 +21,8 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
-from matchengine.replication.server.checks import check_numbering, require_positive
+from matchengine.replication.server.checks import check_numbering, require_level, require_positive
 from matchengine.replication.server.errors import unary
-from matchengine.replication.server.level_checks import require_level
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
@@ -33,19 +32,15 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
 from matchengine.venue.server.accounts import pack_limits
-from matchengine.venue.server.batches import check_orders, check_size
-from matchengine.venue.server.brief_answers import brief
+from matchengine.venue.server.batches import OrderRate, check_orders, check_size
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
 from matchengine.venue.server.grants import pack_request
-from matchengine.venue.server.instrument_rules import pack_rules
-from matchengine.venue.server.instruments import instrument_answer, pack_instrument
+from matchengine.venue.server.instrument_rules import instrument_answer, pack_instrument, pack_rules
 from matchengine.venue.server.market_data import find_definition, find_instrument
-from matchengine.venue.server.node_exchange import engine_of
-from matchengine.venue.server.order_endings import end_orders
+from matchengine.venue.server.node_exchange import end_orders, engine_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.order_rate import OrderRate
-from matchengine.venue.server.translation import REPORTS_AT_ONCE, Translator, require_reports
+from matchengine.venue.server.translation import REPORTS_AT_ONCE, Translator, brief, require_reports
 from matchengine.venue.server.typed_values import refusal
 
 if TYPE_CHECKING:

@@ -18,12 +18,11 @@ from matchengine.replication.auth.contexts import expiry_in, identity_in, server
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.handshakes import Handshakes, host_of_peer
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.ingress.connection_watch import ConnectionWatch
-from matchengine.replication.ingress.order_connection import OrderConnection
+from matchengine.replication.ingress.order_connection import ConnectionWatch, OrderConnection
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.util.bind_errors import bind_failure
+from matchengine.venue.server.batches import OrderRate
 from matchengine.venue.server.binary_order_entry import BinaryOrderEntry
-from matchengine.venue.server.order_rate import OrderRate
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode

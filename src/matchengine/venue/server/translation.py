@@ -6,10 +6,12 @@ A string that cannot be translated does not fail the call.  Its reason goes into
 
 from __future__ import annotations
 
+import asyncio
+import re
 from collections.abc import Callable, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
 from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
@@ -27,9 +29,9 @@ from matchengine.exchange.layout import (
     TERMS,
     VERSION,
 )
-from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, Reason, TimeInForce, Trail
+from matchengine.exchange.types import FLOATING, CommandType, ExecType, OrderFlag, OrdStatus, Reason, TimeInForce, Trail
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.util.answers import Answer, head
+from matchengine.util.answers import Answer, head, pieces
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_size
 from matchengine.venue.server.gateway_sessions import ordered_changes
@@ -38,9 +40,11 @@ from matchengine.venue.typed_records import ReportNames, fill_in_report
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import OpenOrder
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.venue.feeds.feed import Span
     from matchengine.venue.feeds.positions import AccountPositions
+
 
 #: FIX's numbers, but for DAY: 0 is the default of a message.
 _TIMES_IN_FORCE: Final = {
@@ -368,3 +372,58 @@ def _fill_in_position(
     position = positions.take(fields)
     if position is not None and (instrument := engine.instrument(fields[5])) is not None:
         report.position = format_quantity(instrument, position)
+
+
+# --- brief answers -------------------------------------------------------------------------
+# Answers for clients that hear of their orders in the feeds of the accounts.
+
+#: Types of reports that are not in the feed of an account, or end a command there.
+_OUTCOMES: Final = re.compile(b"[%c%c%c]" % (ExecType.REJECTED, ExecType.CANCEL_REJECTED, ExecType.ALL_CANCELED))
+#: Looking at so many reports takes less than a millisecond; a node does other work in between.
+_AT_ONCE: Final = 8192
+
+
+async def brief(answer: Answer) -> bytes:
+    """The answer to a batch of orders with only the rejections and the ends of mass cancellations."""
+    kept = [head(answer, ANSWER_HEADER.size)]
+    for place, data in enumerate(pieces(answer, _AT_ONCE * REPORT.size, ANSWER_HEADER.size)):
+        if place:
+            await asyncio.sleep(0)
+        # The type is the first byte of a report.
+        found = [each.start() * REPORT.size for each in _OUTCOMES.finditer(data[:: REPORT.size])]
+        kept += [data[start : start + REPORT.size] for start in found]
+    return b"".join(kept)
+
+
+# --- open orders ---------------------------------------------------------------------------
+# Translates an open order with its terms to the answer of a query.
+
+
+def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:
+    """The order as it is at the entry ``index``."""
+    instrument = engine.instruments[order.instrument - 1]
+    # Protobuf keeps 0 for a value that is missing.
+    time_in_force = pb.TIME_IN_FORCE_DAY if order.time_in_force == TimeInForce.DAY else order.time_in_force
+    return pb.OrderResponse(
+        found=True,
+        order_id=order.order_id,
+        account=order.account,
+        cl_ord_id=order.cl_ord_id,
+        text_id=engine.client_ids.text(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else "",
+        symbol=instrument.symbol,
+        side=cast("pb.Side", order.side),
+        price=format_price(instrument, order.price) if order.price else "",
+        stop_price=format_price(instrument, order.stop_price) if order.stop_price else "",
+        leaves_qty=format_quantity(instrument, order.leaves_qty),
+        cum_qty=format_quantity(instrument, order.cum_qty),
+        index=index,
+        ord_status=chr(OrdStatus.PARTIALLY_FILLED if order.cum_qty else OrdStatus.NEW),
+        peg=cast("pb.Peg", order.peg % FLOATING),
+        peg_offset=format_offset(instrument, order.peg_offset),
+        time_in_force=cast("pb.TimeInForce", time_in_force),
+        expire_time=order.expire_time,
+        display_quantity=format_quantity(instrument, order.display) if order.display else "",
+        trail=format_trail(instrument, order.trail),
+        self_trade=cast("pb.SelfTrade", order.self_trade),
+        partner_order_id=order.partner,
+    )

@@ -28,7 +28,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
-from matchengine.replication.backends.hashicorp.bridge_control import Control, SocketFolder, greet
+from matchengine.replication.backends.hashicorp.bridge_control import Control, SocketFolder, greet, role_of, status_of
 from matchengine.replication.backends.hashicorp.bridge_frames import (
     BridgeOperation,
     BridgeRequest,
@@ -45,14 +45,15 @@ from matchengine.replication.backends.hashicorp.bridge_snapshots import (
 )
 from matchengine.replication.backends.hashicorp.directory import complete, open_directory, raft_path
 from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
-from matchengine.replication.backends.hashicorp.pulse import PATIENCE, ROUND_S, Pulse
 from matchengine.replication.backends.hashicorp.raft_process import (
+    PATIENCE,
+    ROUND_S,
     EngineProcess,
+    Pulse,
     command_line,
     find_program,
     how_it_ended,
 )
-from matchengine.replication.backends.hashicorp.status import role_of, status_of
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import (

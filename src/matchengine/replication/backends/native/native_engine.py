@@ -7,6 +7,7 @@ import contextlib
 import logging
 import random
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -16,10 +17,8 @@ from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
 from matchengine.replication.auth.folder import TlsFolder
 from matchengine.replication.backends.native.disk_thread import DiskThread
-from matchengine.replication.backends.native.founding import find_running, founding_state
-from matchengine.replication.backends.native.leader_contact import LeaderContact
+from matchengine.replication.backends.native.founding import find_running, founding_state, recover_if_asked
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
-from matchengine.replication.backends.native.peers_recovery import recover_if_asked
 from matchengine.replication.backends.native.quiescence import Quiescence
 from matchengine.replication.backends.native.rest import Rest
 from matchengine.replication.backends.native.ticker import Ticker
@@ -298,3 +297,43 @@ class NativeEngine:
             oldest_stamp_ns=next((entry.appended_at for entry in oldest if entry.appended_at), 0),
             lag_bytes={peer.id: log.size(peer.match, log.last_index) for peer in peers},
         )
+
+
+# --- leader contact ------------------------------------------------------------------------
+# The time since a node last heard from a leader.
+
+
+class LeaderContact:
+    """Converts the core's ticks to time, and tells "never" from "at the start"."""
+
+    def __init__(self, tick_ms: int, clock: Callable[[], float]) -> None:
+        self._tick_ms = tick_ms
+        self._clock = clock
+        self._leads = False
+        self._knows_leader = False
+        #: When the last leader was lost, and whether that was this node; None before the first one.
+        self._lost_at: float | None = None
+        self._has_led = False
+
+    def note(self, state: SoftState) -> None:
+        """The role or the leader has changed."""
+        leads = state.role is Role.LEADER
+        knows_leader = leads or bool(state.leader_id)
+        if self._knows_leader and not knows_leader:
+            self._lost_at, self._has_led = self._clock(), self._leads
+        self._leads, self._knows_leader = leads, knows_leader
+
+    def age_ms(self, ticks: int) -> int | None:
+        """Milliseconds since the last contact, which was ``ticks`` ago for the core.
+
+        0 on a leader, None without any contact.  A former leader counts from the end of its own leadership.
+        """
+        if self._leads:
+            return 0
+        if self._knows_leader:
+            return ticks * self._tick_ms
+        if self._lost_at is None:
+            return None
+        silence_ms = int(1000 * (self._clock() - self._lost_at))
+        # For the core, a vote that it gives is a contact as well, and its own leadership is none.
+        return silence_ms if self._has_led else max(silence_ms, ticks * self._tick_ms)
