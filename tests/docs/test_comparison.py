@@ -17,7 +17,7 @@ def exists(test):
     """Whether a worked example has this title, or a file this test."""
     where, _, name = test.partition(": ")
     if where == "example":
-        return f"\n{name}\n  " in (ROOT / "docs/matching.md").read_text()
+        return any(f"\n{name}\n  " in page.read_text() for page in ROOT.glob("docs/*.md"))
     return re.search(rf"^(async )?def {name}\(", (ROOT / where).read_text(), re.MULTILINE) is not None
 
 

@@ -53,7 +53,7 @@ def test_every_block_is_checked_unless_it_is_a_drawing():
     assert [mark for mark in marks if not mark.startswith(("quoted from ", "run by "))] == []
     others = {block.page for block in blocks if not block.mark and block.language not in ("bash", "sh", "python")}
     # Their examples are read by tests/exchange/test_worked_examples.py and tests/docs/test_protocol_page.py.
-    assert others == {"docs/matching.md", "docs/protocol.md"}
+    assert others == {"docs/orders.md", "docs/auctions.md", "docs/risk.md", "docs/protocol.md"}
     assert [block for block in blocks if not block.language and re.match("make |matchengine ", block.text)] == []
 
 

@@ -1,4 +1,4 @@
-"""What docs/matching.md shows is what happens."""
+"""What the pages about orders, auctions and risk show is what happens."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from worked_examples import Market, examples
 
 from matchengine.exchange.matching_engine import MatchingEngine
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "matching.md").read_text()
-EXAMPLES = examples(PAGE)
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+PAGES = {name: (DOCS / f"{name}.md").read_text() for name in ("orders", "auctions", "risk")}
+EXAMPLES = [example for page in PAGES.values() for example in examples(page)]
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: example.title)
@@ -24,7 +25,7 @@ def test_there_are_many_examples_and_each_has_its_own_title():
 
 
 def test_most_examples_name_a_document_that_the_page_lists():
-    documents = re.findall(r"^\| ([^|]+) \|", PAGE[PAGE.index("## Sources") :], re.MULTILINE)[2:]
+    documents = re.findall(r"^\| ([^|]+) \|", PAGES["orders"].partition("## Sources")[2], re.MULTILINE)[2:]
     sources = [example.source for example in EXAMPLES if example.source]
     assert [source for source in sources if not source.startswith(tuple(documents))] == []
     assert {document for document in documents if not any(source.startswith(document) for source in sources)} == set()

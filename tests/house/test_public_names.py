@@ -59,9 +59,7 @@ def test_pages_use_public_names_only(source):
 
 def test_modules_that_pages_name_are_public():
     """Those about the inside of the program name files instead."""
-    text = "".join(
-        (ROOT / "docs" / page).read_text() for page in ("levels.md", "library.md", "feeds.md", "simulation.md")
-    )
+    text = "".join((ROOT / "docs" / page).read_text() for page in ("levels.md", "library.md", "feeds.md", "testing.md"))
     named = set(re.findall(r"`(matchengine\.[a-z_.]*[a-z])", text))
     assert named
     assert named <= PUBLIC

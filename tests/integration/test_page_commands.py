@@ -58,22 +58,28 @@ def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
     assert "1,999 words" in session.printed(0)
 
 
+def block_with(text):
+    """The one block of the page about tests that has this text."""
+    (block,) = (block for block in run_by(__file__, "docs/testing.md") if text in block.text)
+    return block
+
+
 @pytest.mark.long
 def test_simulations_hold(run_blocks):
-    (block,) = run_by(__file__, "docs/simulation.md")
+    block = block_with("--seconds 60")
     run_blocks([block.changed({"--seconds 60": "--seconds 1"})])
 
 
 @pytest.mark.long
 def test_the_longer_tests_pass(run_blocks):
-    campaign, batches, _ = run_by(__file__, "docs/testing.md")
+    campaign, batches = block_with("--traces 200"), block_with("2000")
     run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
 
 
 @pytest.mark.long
 def test_the_long_run_under_sanitizers_would_begin():
     """It takes minutes, and ``.ci/run`` runs the same test with fewer seeds.  Here pytest only prepares it."""
-    *_, block = run_by(__file__, "docs/testing.md")
+    block = block_with("MATCHENGINE_SANITIZE")
     environment = {name: value for name, value in os.environ.items() if name != "MATCHENGINE_SANITIZE"}
     script = block.changed({"-m pytest": "-m pytest --setup-only"}).text
     printed = subprocess.check_output(["bash", "-euc", script], cwd=ROOT, env=environment, text=True)
@@ -97,5 +103,5 @@ def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_chaos_holds(run_blocks):
-    (block,) = run_by(__file__, "docs/chaos.md")
+    block = block_with("--minutes 1")
     run_blocks([block.changed({"--minutes 1": "--minutes 0.05"})])

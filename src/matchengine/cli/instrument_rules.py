@@ -81,7 +81,7 @@ def set_(
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
-    A limit of `""` and a time of `never` remove a rule. Times are UTC. docs/matching.md explains the rules.
+    A limit of `""` and a time of `never` remove a rule. Times are UTC. See docs/risk.md and auctions.md.
 
     Parameters
     ----------

@@ -110,7 +110,7 @@ class OrderEntryServicer:
 
     def ChangeInstrument(self, request, context):
         """Gives an instrument without open orders another tick and lot size, from feature level x.3 on. An empty size stays as it
-        is. The instrument gets a new number, and orders that still name the old one are rejected. See docs/matching.md.
+        is. The instrument gets a new number, and orders that still name the old one are rejected. See docs/auctions.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

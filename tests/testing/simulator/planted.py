@@ -74,7 +74,7 @@ def escape(rule: str) -> tuple[Planted, int] | None:
 
 
 def escapes() -> Iterator[str]:
-    """The rows of the table of escapes in docs/simulation.md."""
+    """The rows of the table of escapes in docs/testing.md."""
     yield "| rule taken away | escapes | seed |"
     yield "| --- | --- | --- |"
     for rule in (name for name in NAMES if name not in NEVER_ALONE):
@@ -83,7 +83,7 @@ def escapes() -> Iterator[str]:
 
 
 def table() -> Iterator[str]:
-    """The rows of the table in docs/simulation.md, and what all of them cost."""
+    """The rows of the table in docs/testing.md, and what all of them cost."""
     yield "| bug | known from | seed | CPU time | found by |"
     yield "| --- | --- | --- | --- | --- |"
     times = []

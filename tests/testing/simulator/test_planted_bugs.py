@@ -12,7 +12,7 @@ from matchengine.testing.simulator.rules import NAMES
 #: Set this for what takes long: that no rule can be spared, and that it is the bugs that are found.
 SHOW_ESCAPES = "MATCHENGINE_SHOW_ESCAPES"
 on_request = pytest.mark.skipif(
-    SHOW_ESCAPES not in os.environ, reason=f"{SHOW_ESCAPES} is not set; docs/simulation.md has the table"
+    SHOW_ESCAPES not in os.environ, reason=f"{SHOW_ESCAPES} is not set; docs/testing.md has the table"
 )
 
 
