@@ -1,4 +1,8 @@
-"""Runs a node as the main task of a process."""
+"""Runs a node as the main task of a process, and tunes that process for it.
+
+Rules of this file.  Whatever a node changes in its interpreter or process is changed here.  A node that is only
+started, as a part of a user's program, changes nothing.
+"""
 
 from __future__ import annotations
 
@@ -7,19 +11,22 @@ import ctypes
 import gc
 import logging
 import os
+import resource
 import signal
 import socket
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
-
-from matchengine.replication.admission.connection_limit import allow_files
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
 
-
 logger = logging.getLogger(__name__)
 
+#: After this time a thread can get the interpreter lock from another one.  The default of 5 ms would delay each
+#: completed disk write of a busy node.
+_SWITCH_INTERVAL_S: Final = 0.0005
 _GC_THRESHOLDS: Final = (20_000, 5, 2000)
 #: glibc's numbers of the parameters, and the largest value that it accepts for the second.
 _M_TRIM_THRESHOLD: Final = -1
@@ -33,6 +40,7 @@ async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> 
 
     SIGHUP calls ``reload``, if there is one.
     """
+    tune_interpreter()
     keep_freed_memory()
     allow_files()
     await node.start()
@@ -51,6 +59,32 @@ async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> 
     tell_manager(READY)
     calm_the_collector()
     await node.wait_stopped()
+
+
+# --- tuning --------------------------------------------------------------------------------
+
+
+def tune_interpreter() -> None:
+    """Switch between threads often, and log it at level DEBUG if a response finds its caller gone."""
+    sys.setswitchinterval(_SWITCH_INTERVAL_S)
+    logging.getLogger("grpc._cython.cygrpc").addFilter(_without_lost_answers)
+
+
+def _without_lost_answers(record: logging.LogRecord) -> bool:
+    error = record.exc_info[1] if record.exc_info else None
+    if type(error).__name__ != "ExecuteBatchError":  # its class is in a compiled module of gRPC without types
+        return True
+    # The client cancelled the call, or its deadline passed, while the response was being sent.  gRPC logs an error
+    # unless it has noticed the end of the call before.
+    logger.debug("a response could not be sent, the caller has disconnected: %(error)s", {"error": record.getMessage()})
+    return False
+
+
+def allow_files() -> None:
+    """Let this process open as many files as the system permits, as Go's programs do."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):  # some systems have a lower limit than they say
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 def calm_the_collector() -> None:
