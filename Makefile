@@ -37,7 +37,7 @@ PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-cons
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
 PROTOC = $(BIN)/python -m grpc_tools.protoc -I proto
 GENERATED := build/proto
-# The node on HashiCorp Raft and its tools: one Go module, built into one folder.
+# The node on HashiCorp Raft and its tools: one Go module, built into one directory.
 ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb

@@ -54,8 +54,8 @@ FROM_THE_END = re.compile(r"(cpy_r_\w+) = cpy_r_\w+ \+ cpy_r_\w+;(\n +cpy_r_\w+ 
 CONSTANT = re.compile(r"^(\w+): Final = (-?\d\w*)(?:  #.*)?$", re.MULTILINE)
 
 
-def extensions(folder: str) -> list[Extension]:
-    """The kernel's modules, translated to C in ``folder``."""
+def extensions(directory: str) -> list[Extension]:
+    """The kernel's modules, translated to C in ``directory``."""
     if COMPILE == "0":
         return []
     if COMPILE == "copy":
@@ -68,18 +68,18 @@ def extensions(folder: str) -> list[Extension]:
         return []
     modules = sorted(str(path) for path in KERNEL.glob("*.py") if path.name != "__init__.py")
     # The kernel imports no other part of the package, so its types can be checked without further dependencies.
-    options = ["--config-file=", "--strict", "--follow-imports=skip", f"--cache-dir={folder}/types"]
+    options = ["--config-file=", "--strict", "--follow-imports=skip", f"--cache-dir={directory}/types"]
     # mypyc's own library is compiled apart: otherwise its code for tracebacks is inlined at every access to an array.
-    built = mypycify([*options, *modules], group_name=GROUP, target_dir=folder, include_runtime_files=False)
+    built = mypycify([*options, *modules], group_name=GROUP, target_dir=directory, include_runtime_files=False)
     code = Path(built[0].sources[0])
     code.write_text(FROM_THE_END.sub(r"\1 = -1;\2", code.read_text(encoding="utf-8")), encoding="utf-8")
     # All share one list of flags.  The last ones count, so those of the user are repeated behind mypyc's.
-    rare = Path(folder, "rare.h")
+    rare = Path(directory, "rare.h")
     rare.write_text(RARE, encoding="ascii")
     limits = [part for name, value in LIMITS.items() for part in ("--param", f"{name}={value}")]
     built[0].extra_compile_args += [*FLAGS, *limits, "-include", str(rare), *os.environ.get("CFLAGS", "").split()]
     write_constants(code.parent)
-    built[1:1] = cythonize([fast_path(built[0])], include_path=[folder, "src"], build_dir=folder, quiet=True)
+    built[1:1] = cythonize([fast_path(built[0])], include_path=[directory, "src"], build_dir=directory, quiet=True)
     for extension in built:
         extension.optional = COMPILE != "1"
     return built
@@ -149,6 +149,6 @@ with tempfile.TemporaryDirectory(prefix="matchengine-build-") as scratch:
     setup(
         ext_modules=extensions(scratch),
         cmdclass={"build_ext": BuildKernel},
-        # A temporary folder, so that no files of earlier builds get into the wheel.
+        # A temporary directory, so that no files of earlier builds get into the wheel.
         options={"build": {"build_base": scratch}},
     )

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager, chdir
 from pathlib import Path
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.venue.client.exchange import ExchangeClient
 
@@ -19,8 +19,8 @@ async def running_cluster(
     size: int = 3, *, order_entry: bool = False, certificates: Path | None = None, checkout: Path | None = None
 ) -> AsyncIterator[LocalCluster]:
     """Started nodes, of this version or of another ``checkout``; everything is gone afterwards."""
-    with work_folder(None) as folder:
-        cluster = LocalCluster(size, folder, order_entry=order_entry, certificates=certificates)
+    with work_directory(None) as directory:
+        cluster = LocalCluster(size, directory, order_entry=order_entry, certificates=certificates)
         try:
             # Nodes look for the package in their working directory first, then in this checkout, then in PYTHONPATH.
             with chdir(Path.cwd() if checkout is None else checkout / "src"):

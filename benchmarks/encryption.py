@@ -32,8 +32,8 @@ async def main(data: Path) -> None:
     commands = load_normal_closed(data)
     if commands is None:
         return
-    with tempfile.TemporaryDirectory() as folder:
-        certificates = Path(folder) / "certificates"
+    with tempfile.TemporaryDirectory() as directory:
+        certificates = Path(directory) / "certificates"
         _certify(certificates)
         _show([piece for _ in range(PAIRS) for piece in await _measure_new_pair(commands, certificates)])
 
@@ -48,8 +48,8 @@ async def _measure_new_pair(commands: bytes, certificates: Path) -> list[list[tu
         return await _measure(commands, ((plain, without), (encrypted, with_tls)))
 
 
-def _certify(folder: Path) -> None:
-    authority = found_authority(folder, 1)
+def _certify(directory: Path) -> None:
+    authority = found_authority(directory, 1)
     nodes = (Identity(AccessRole.NODE, f"node{n}") for n in (1, 2, 3))
     for identity in (*nodes, Identity(AccessRole.ADMIN, "operator")):
         authority.issue(identity, (), 1)

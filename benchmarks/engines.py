@@ -10,7 +10,7 @@ from pathlib import Path
 
 from benchmarks.cluster import percentile
 from benchmarks.flow import load_normal
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import process_stat
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
@@ -34,8 +34,8 @@ async def main(data: Path, seconds: float) -> None:
 
 
 async def _run(engine: ClusterEngine, commands: bytes, batch: int, seconds: float) -> str:
-    with work_folder(None) as folder:
-        cluster = LocalCluster(3, folder, engine)
+    with work_directory(None) as directory:
+        cluster = LocalCluster(3, directory, engine)
         try:
             await cluster.start()
             async with ExchangeClient(cluster.addresses, window=_WINDOW) as client:
@@ -59,17 +59,17 @@ async def send_batches(
 ) -> tuple[int, float, list[float]]:
     """Keep the window full for ``seconds``; messages, elapsed time, and the latency of every batch."""
     latencies: list[float] = []
-    under_way: deque[asyncio.Future[object]] = deque()
+    in_flight: deque[asyncio.Future[object]] = deque()
     began, start = time.perf_counter(), 0
     while time.perf_counter() - began < seconds and start < len(commands):
         packed, start = _batch(commands, start, batch), start + batch * COMMAND.size
         sent = time.perf_counter()
         future = await client.submit(packed)
         future.add_done_callback(lambda _, sent=sent: latencies.append(time.perf_counter() - sent))
-        under_way.append(future)
-        while len(under_way) >= _WINDOW:
-            await under_way.popleft()
-    await asyncio.gather(*under_way)
+        in_flight.append(future)
+        while len(in_flight) >= _WINDOW:
+            await in_flight.popleft()
+    await asyncio.gather(*in_flight)
     return min(start, len(commands)) // COMMAND.size, time.perf_counter() - began, latencies
 
 

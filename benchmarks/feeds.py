@@ -32,7 +32,7 @@ SUBSCRIBERS = 1_000
 SHARE = 100
 CHANGES = 100
 PAUSE_S = 0.1
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 async def main(data: Path) -> None:
@@ -147,7 +147,7 @@ async def _follow_all(symbol: str, account: int, addresses: list[str]) -> None:
     async with contextlib.AsyncExitStack() as stack, asyncio.TaskGroup() as following:
         begun = []
         for address in addresses:
-            reader = await stack.enter_async_context(ExchangeReader(address, account=account, timeout_s=PATIENCE_S))
+            reader = await stack.enter_async_context(ExchangeReader(address, account=account, timeout_s=TIMEOUT_S))
             streams = {
                 "books by price": (follow_book, reader.follow(symbol)),
                 "books by order": (follow_book, reader.follow_by_order(symbol)),
@@ -184,7 +184,7 @@ async def _delays(cluster: LocalCluster) -> None:
                 delays.append(time.perf_counter() - began[0])
 
     tasks = [asyncio.create_task(follow(number)) for number in range(SUBSCRIBERS)]
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while not all(heard):  # noqa: ASYNC110 - a thousand events would take more of this process's time
             await asyncio.sleep(PAUSE_S)
     async with ExchangeClient(cluster.addresses) as client:

@@ -14,7 +14,7 @@ from statistics import median
 from typing import Any, Final
 
 from benchmarks.cluster import SYMBOL, cpu_s, percentile, running_cluster
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, free_addresses
 from matchengine.gateways.fix.codec import frame, pack
@@ -65,7 +65,7 @@ class _Run:
 
 
 class _Client(asyncio.Protocol):
-    """Buys and sells in turn at one price, with ``window`` orders under way."""
+    """Buys and sells in turn at one price, with ``window`` orders in flight."""
 
     def __init__(self, name: str, window: int, run: _Run, ended: Callable[[], None]) -> None:
         self._header = [(49, name), (56, "MATCHENGINE")]
@@ -110,7 +110,7 @@ class _Client(asyncio.Protocol):
 
 @asynccontextmanager
 async def _gateway(
-    cluster: LocalCluster, checkout: Path, folder: Path, sessions: int, window: int
+    cluster: LocalCluster, checkout: Path, directory: Path, sessions: int, window: int
 ) -> AsyncIterator[tuple[ChildProcess, str]]:
     (address,) = free_addresses(1)
     name = f"{sessions}-{window}"
@@ -118,7 +118,7 @@ async def _gateway(
     command += ["--listen", address, "--until-eof", "--addresses", ",".join(cluster.addresses)]
     for number in range(sessions):
         command += ["--session", f"{name}-{number}={1 + number}"]
-    gateway = ChildProcess("gateway", command, folder / f"{name}.log")
+    gateway = ChildProcess("gateway", command, directory / f"{name}.log")
     # As nodes do, it looks for the package in its working directory first.
     with chdir(checkout / "src"):
         gateway.start()
@@ -152,8 +152,8 @@ async def _trade(run: _Run, address: str, sessions: int, window: int) -> None:
 
 
 async def _measure(cluster: LocalCluster, checkout: Path, load: tuple[int, int], seconds: float) -> _Run:
-    with work_folder(None) as folder:
-        async with _gateway(cluster, checkout, folder, *load) as (gateway, address):
+    with work_directory(None) as directory:
+        async with _gateway(cluster, checkout, directory, *load) as (gateway, address):
             await _connect(address, asyncio.Protocol)
             run = _Run(gateway.pid, [node.pid for node in cluster.nodes], seconds)
             await _trade(run, address, *load)
@@ -169,7 +169,7 @@ async def main(seconds: float, rounds: int, older: Path | None) -> None:
             async with running_cluster(checkout=checkout) as cluster:
                 for load in (_FULL_LOAD, *(() if number else _LIGHT_LOADS)):
                     run = await _measure(cluster, checkout, load, seconds)
-                    print(f"{label}{load[0]} FIX sessions with {load[1]} orders under way: {run}", flush=True)
+                    print(f"{label}{load[0]} FIX sessions with {load[1]} orders in flight: {run}", flush=True)
                     if load == _FULL_LOAD:
                         rates[label].append(run.rate)
     for label, found in rates.items():

@@ -24,13 +24,13 @@ ACCOUNTS = 997  # a prime, so that each account trades in all instruments
 PRICES = 100
 _LIMIT_GTC = OrdType.LIMIT | TimeInForce.GTC << 4
 _PAUSE_S = 0.01
-_PATIENCE_S = 120.0
+_TIMEOUT_S = 120.0
 _RECONNECT_SOON = [("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 100)]
 
 
 async def main(orders: int) -> None:
     """Print the figures; other clients trade meanwhile, and the longest wait of one is printed as well."""
-    async with running_cluster() as cluster, ExchangeClient(cluster.addresses, timeout_s=_PATIENCE_S) as client:
+    async with running_cluster() as cluster, ExchangeClient(cluster.addresses, timeout_s=_TIMEOUT_S) as client:
         for number in range(2, INSTRUMENTS + 1):
             await client.add_instrument(f"I{number}", "1", "1")
         await _fill(client, orders)
@@ -126,7 +126,7 @@ async def _beat(channel: grpc.aio.Channel, has_ended: asyncio.Event) -> tuple[fl
     connected, answers = time.perf_counter(), list[float]()
     while not (answers and has_ended.is_set()):
         began = time.perf_counter()
-        await stub.AppendEntries(request, timeout=_PATIENCE_S)
+        await stub.AppendEntries(request, timeout=_TIMEOUT_S)
         answers.append(time.perf_counter() - began)
         await asyncio.sleep(_PAUSE_S)
     return connected, answers

@@ -15,7 +15,7 @@ from pathlib import Path
 import grpc
 
 from benchmarks.cluster import percentile
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -86,11 +86,11 @@ def _slow_down() -> None:
     OsFileSystem.fdatasync = slow_sync  # type: ignore[method-assign]
 
 
-async def _serve(address: str, folder: str) -> None:
+async def _serve(address: str, directory: str) -> None:
     _slow_down()
     policy = SnapshotPolicy(entries=_ENTRIES_UNTIL_SNAPSHOT)
     await (
-        node := RaftNode(NodeConfig("follower", address, Path(folder), snapshots=policy), ExchangeStateMachine())
+        node := RaftNode(NodeConfig("follower", address, Path(directory), snapshots=policy), ExchangeStateMachine())
     ).start()
     calm_the_collector()
     await node.wait_stopped()
@@ -170,15 +170,15 @@ async def _measure(leader: _Leader, what: str, work: Awaitable[None]) -> None:
     )
 
 
-async def _write_snapshot(leader: _Leader, folder: Path) -> None:
+async def _write_snapshot(leader: _Leader, directory: Path) -> None:
     """Make the follower take a snapshot, and wait until it is there."""
     await leader.append(_SNAPSHOT_INDEX, [b""] * _ENTRIES_UNTIL_SNAPSHOT)
-    while await asyncio.to_thread(_count_snapshots, folder) < 2:  # noqa: ASYNC110 - another process writes them
+    while await asyncio.to_thread(_count_snapshots, directory) < 2:  # noqa: ASYNC110 - another process writes them
         await asyncio.sleep(_INTERVAL_S)
 
 
-def _count_snapshots(folder: Path) -> int:
-    return sum(1 for _ in folder.rglob("*.snap"))
+def _count_snapshots(directory: Path) -> int:
+    return sum(1 for _ in directory.rglob("*.snap"))
 
 
 async def _reachable(leader: _Leader) -> None:
@@ -195,10 +195,10 @@ async def _reachable(leader: _Leader) -> None:
 async def main() -> None:
     """Print the worst answer for each kind of work."""
     state = _large_state()
-    with work_folder(None) as folder:
+    with work_directory(None) as directory:
         (address,) = free_addresses(1)
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "benchmarks.heartbeats", address, str(folder / "data")
+            sys.executable, "-m", "benchmarks.heartbeats", address, str(directory / "data")
         )
         try:
             async with grpc.aio.insecure_channel(address) as channel:
@@ -206,7 +206,7 @@ async def main() -> None:
                 await _reachable(leader)
                 print(f"snapshot of {sum(map(len, state)) / 1e6:.0f} MB", flush=True)
                 await _measure(leader, "loading a snapshot", leader.install())
-                await _measure(leader, "writing a snapshot", _write_snapshot(leader, folder))
+                await _measure(leader, "writing a snapshot", _write_snapshot(leader, directory))
                 slow = leader.append(_SNAPSHOT_INDEX + _ENTRIES_UNTIL_SNAPSHOT, [_SLOW])
                 await _measure(leader, "a disk write of one second", slow)
         finally:

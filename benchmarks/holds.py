@@ -204,15 +204,15 @@ def cost_beside_the_old_matcher() -> None:
     """Three rounds of both, alternating, each in a process of its own."""
     records = generated_flow(FLOW)
     given = pickle.dumps((DEFINITION, batches(records)))
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         archive = subprocess.run(["git", "archive", BEFORE, "src"], cwd=ROOT, capture_output=True, check=False).stdout
         if not archive:
             print(f"generated flow: not measured beside commit {BEFORE}, which is not in this repository")
             return
-        subprocess.run(["tar", "x"], cwd=folder, input=archive, check=True)
+        subprocess.run(["tar", "x"], cwd=directory, input=archive, check=True)
         found: dict[str, list[float]] = {"before": [], "now": []}
         for _ in range(3):
-            for name, root in (("before", Path(folder)), ("now", ROOT)):
+            for name, root in (("before", Path(directory)), ("now", ROOT)):
                 found[name].append(cpu_of(root / "src", given) / FLOW * 1e9)
     before, now = statistics.median(found["before"]), statistics.median(found["now"])
     print(f"generated flow, batches of 1,000: {now:,.0f} ns a message, {before:,.0f} before: {before / now:.1f} times")

@@ -54,7 +54,7 @@ def _batches(size: int) -> list[bytes]:
 
 
 async def _highest_rate(client: ExchangeClient, batches: list[bytes]) -> float:
-    """Batches a second with a constant number of them under way."""
+    """Batches a second with a constant number of them in flight."""
     room = asyncio.Semaphore(_CLOSED_WINDOW)
     count, began = 0, time.perf_counter()
     for batch in cycle(batches):

@@ -63,8 +63,8 @@ def _layer_of(sample: Sample) -> str:
 class _Process:
     """CPU time and samples of one process from now on."""
 
-    def __init__(self, folder: Path, pid: int) -> None:
-        self._folder, self._pid = folder, pid
+    def __init__(self, directory: Path, pid: int) -> None:
+        self._directory, self._pid = directory, pid
         self._begin, self._cpu_s, self._threads_s = self._now()
 
     def _now(self) -> tuple[int, float, dict[int, float]]:
@@ -73,12 +73,12 @@ class _Process:
         for thread in Path(f"/proc/{self._pid}/task").iterdir():
             with contextlib.suppress(OSError):  # it has just ended
                 threads_s[int(thread.name)] = int((thread / "schedstat").read_text().split()[0]) / 1e9
-        return position(self._folder, self._pid), cpu_s, threads_s
+        return position(self._directory, self._pid), cpu_s, threads_s
 
     def end(self) -> _Usage:
         """What the process has used."""
         end, cpu_s, threads_s = self._now()
-        taken = list(samples(self._folder, self._pid, self._begin, end))
+        taken = list(samples(self._directory, self._pid, self._begin, end))
         used_s = {thread: total_s - self._threads_s.get(thread, 0.0) for thread, total_s in threads_s.items()}
         return _Usage(cpu_s - self._cpu_s, len(taken), _by_layer(cpu_s - self._cpu_s, used_s, taken))
 
@@ -119,18 +119,18 @@ async def main(data: Path, seconds: float) -> None:
             until = time.perf_counter() + seconds
             return sum(map(len, await asyncio.gather(*(call(send, i, until) for i, send in enumerate(sends, 1)))))
 
-    with sampling() as folder:
+    with sampling() as directory:
         async with running_cluster() as cluster:
-            await _measure("`normal` in batches of 1,000", folder, cluster, batches)
-            await _measure(f"{_CALLERS} clients with one order at a time", folder, cluster, single_orders)
+            await _measure("`normal` in batches of 1,000", directory, cluster, batches)
+            await _measure(f"{_CALLERS} clients with one order at a time", directory, cluster, single_orders)
 
 
 async def _measure(
-    title: str, folder: Path, cluster: LocalCluster, send: Callable[[LocalCluster], Awaitable[int]]
+    title: str, directory: Path, cluster: LocalCluster, send: Callable[[LocalCluster], Awaitable[int]]
 ) -> None:
     leader = next(s.address for s in await cluster.statuses() if s and s.role == "leader")
     followers = [node.pid for node in cluster.nodes if node.address != leader]
-    processes = [_Process(folder, pid) for pid in (os.getpid(), cluster.node_at(leader).pid, *followers)]
+    processes = [_Process(directory, pid) for pid in (os.getpid(), cluster.node_at(leader).pid, *followers)]
     messages = await send(cluster)
     usages = [process.end() for process in processes]
     count = sum(usage.samples for usage in usages)

@@ -15,7 +15,7 @@ import grpc
 
 from benchmarks.cluster import percentile
 from benchmarks.flow import BATCH, batches_of_pass, load_normal
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.v1.cluster_pb2 import StatusRequest
@@ -37,12 +37,15 @@ async def main(data: Path) -> None:
     commands = load_normal(data)
     if commands is None:
         return
-    with work_folder(None) as folder:
-        cluster = LocalCluster(1, folder, "hashicorp")
+    with work_directory(None) as directory:
+        cluster = LocalCluster(1, directory, "hashicorp")
         try:
             await cluster.start()
             node = cluster.nodes[0]
-            ways = {"through the Go process": node.address, "straight": f"unix:{folder / node.id / 'run' / 'services'}"}
+            ways = {
+                "through the Go process": node.address,
+                "straight": f"unix:{directory / node.id / 'run' / 'services'}",
+            }
             await _compare(cluster, ways, commands)
         finally:
             await cluster.stop()
@@ -81,21 +84,21 @@ async def _unary(channel: grpc.aio.Channel) -> list[float]:
 
 
 async def _stream(channel: grpc.aio.Channel, batches: list[bytes]) -> float:
-    """Messages per second, with a window of batches under way."""
+    """Messages per second, with a window of batches in flight."""
     session = (await SessionsStub(channel).Open(OpenSessionRequest(client_name="bench"))).session_id
     stream = OrderEntryStub(channel).Stream()
-    under_way: deque[int] = deque()
+    in_flight: deque[int] = deque()
     began = time.perf_counter()
     for sequence, batch in enumerate(batches, 1):
-        while len(under_way) >= _WINDOW:
-            await _answer(stream, under_way.popleft())
+        while len(in_flight) >= _WINDOW:
+            await _answer(stream, in_flight.popleft())
         request = SubmitRequest(
-            session_id=session, sequence=sequence, acknowledged=sequence - 1 - len(under_way), packed=batch
+            session_id=session, sequence=sequence, acknowledged=sequence - 1 - len(in_flight), packed=batch
         )
         await stream.write(request)
-        under_way.append(sequence)
-    while under_way:
-        await _answer(stream, under_way.popleft())
+        in_flight.append(sequence)
+    while in_flight:
+        await _answer(stream, in_flight.popleft())
     elapsed = time.perf_counter() - began
     stream.cancel()
     return len(batches) * BATCH / elapsed

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from benchmarks.flow import BATCH, batches_of_pass, load_normal
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, VERSION
@@ -54,15 +54,15 @@ async def main(data: Path, rate: int) -> None:
 
 async def roll(commands: bytes, rate: int, *, progress=lambda _text: None, journey=JOURNEY) -> RollingResult:
     """Replace nodes along ``journey`` while at least ``rate`` orders a second come in."""
-    with work_folder(None) as folder:
-        cluster = LocalCluster(3, folder, profile="hashicorp")
+    with work_directory(None) as directory:
+        cluster = LocalCluster(3, directory, profile="hashicorp")
         try:
             await cluster.start()
             later = free_addresses(len(journey))
             async with ExchangeClient([*cluster.addresses, *later]) as client:
                 load = _Load(client, commands, rate)
                 sending = asyncio.create_task(load.run())
-                moving = asyncio.create_task(_replace_all(cluster, folder, journey, later, progress))
+                moving = asyncio.create_task(_replace_all(cluster, directory, journey, later, progress))
                 try:
                     await asyncio.wait((sending, moving), return_when=asyncio.FIRST_COMPLETED)
                     if not moving.done():
@@ -79,10 +79,10 @@ async def roll(commands: bytes, rate: int, *, progress=lambda _text: None, journ
             await cluster.stop()
 
 
-async def _replace_all(cluster, folder, journey, addresses, progress) -> None:
+async def _replace_all(cluster, directory, journey, addresses, progress) -> None:
     for number, (engine, address) in enumerate(zip(journey, addresses, strict=True), len(cluster.nodes) + 1):
         old = cluster.nodes[0]
-        new = NodeProcess(f"node{number}", address, folder, bootstrap=False, engine=engine, profile="hashicorp")
+        new = NodeProcess(f"node{number}", address, directory, bootstrap=False, engine=engine, profile="hashicorp")
         began = time.perf_counter()
         await cluster.replace(old, new)
         progress(f"{old.id} ({old.engine}) -> {new.id} ({engine}): {time.perf_counter() - began:.1f} s")

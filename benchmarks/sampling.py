@@ -48,49 +48,49 @@ class Sample:
 
 @contextmanager
 def sampling() -> Iterator[Path]:
-    """The folder with samples of this process, and of every Python process that it starts in the meantime.
+    """The directory with samples of this process, and of every Python process that it starts in the meantime.
 
     Such a process imports ``sitecustomize`` before anything else.  See also :data:`MISSING`.
     """
     with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
+        directory = Path(name)
         source = Path(__file__).with_name("sampler.c")
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", folder / _LIBRARY, source], check=True)
-        (folder / "sitecustomize.py").write_text(
+        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", directory / _LIBRARY, source], check=True)
+        (directory / "sitecustomize.py").write_text(
             f"from pathlib import Path\nfrom benchmarks.sampling import start\nstart(Path({name!r}))\n"
         )
         path = os.pathsep.join((name, str(ROOT), os.environ.get("PYTHONPATH", "")))
         with patch.dict(os.environ, PYTHONPATH=path):
-            start(folder)
+            start(directory)
             try:
-                yield folder
+                yield directory
             finally:
                 signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def start(folder: Path) -> None:
+def start(directory: Path) -> None:
     """Write samples of this process from now on."""
-    output = os.open(_path(folder, os.getpid()), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    ctypes.CDLL(str(folder / _LIBRARY)).start(output)
+    output = os.open(_path(directory, os.getpid()), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    ctypes.CDLL(str(directory / _LIBRARY)).start(output)
     signal.setitimer(signal.ITIMER_PROF, PERIOD_S, PERIOD_S)
 
 
-def position(folder: Path, pid: int) -> int:
+def position(directory: Path, pid: int) -> int:
     """The end of the samples that process ``pid`` has written."""
-    return _path(folder, pid).stat().st_size
+    return _path(directory, pid).stat().st_size
 
 
-def samples(folder: Path, pid: int, begin: int, end: int) -> Iterator[Sample]:
+def samples(directory: Path, pid: int, begin: int, end: int) -> Iterator[Sample]:
     """The samples of the running process ``pid`` between two positions."""
     mappings = _mappings(pid)
-    for thread, stack, took_ns in _SAMPLE.findall(_path(folder, pid).read_text()[begin:end]):
+    for thread, stack, took_ns in _SAMPLE.findall(_path(directory, pid).read_text()[begin:end]):
         addresses = (int(address, 16) for address in _ADDRESS.findall(stack))
         compiled = [(file, "") for a in addresses for first, last, file in mappings if first <= a < last]
         yield Sample(int(thread), [*compiled, *_PYTHON.findall(stack)], int(took_ns) / 1e9)
 
 
-def _path(folder: Path, pid: int) -> Path:
-    return folder / f"{pid}.samples"
+def _path(directory: Path, pid: int) -> Path:
+    return directory / f"{pid}.samples"
 
 
 def _mappings(pid: int) -> list[tuple[int, int, str]]:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import grpc
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.wire.raft_admin_pb2 import StateRequest, StateResponse
@@ -30,14 +30,14 @@ PROGRAMS = ROOT / "build" / "engine"
 KINDS = ("HashiCorp", "ours")
 #: Workers to words: long enough for a steady rate, short enough for several rounds.
 LOOPS = {1: 2_000, 10: 6_000, 64: 20_000, 256: 30_000}
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 
 
 class Trackers:
     """Three processes of one kind, one cluster."""
 
-    def __init__(self, kind: str, folder: Path, timing: Timing) -> None:
-        self.kind, self.folder, self.timing = kind, folder, timing
+    def __init__(self, kind: str, directory: Path, timing: Timing) -> None:
+        self.kind, self.directory, self.timing = kind, directory, timing
         self.ids = [f"node{number}" for number in range(1, 4)]
         self.addresses = [address.replace("127.0.0.1", "localhost") for address in free_addresses(3)]
         self.processes: list[subprocess.Popen[bytes] | None] = [None] * 3
@@ -56,17 +56,17 @@ class Trackers:
 
     def start_node(self, number: int, *, bootstrap: bool = False) -> None:
         command = self._ours(number, bootstrap) if self.kind == "ours" else self._hashicorp(number, bootstrap)
-        with (self.folder / "log").open("ab") as log:
+        with (self.directory / "log").open("ab") as log:
             self.processes[number] = subprocess.Popen(command, stdout=log, stderr=log)
 
     def _ours(self, number: int, bootstrap: bool) -> list[str]:
         command = [sys.executable, str(ROOT / "benchmarks" / "timed_words.py")]
-        command += [self.ids[number], self.addresses[number], str(self.folder), self.timing.name]
+        command += [self.ids[number], self.addresses[number], str(self.directory), self.timing.name]
         return [*command, "bootstrap"] if bootstrap else command
 
     def _hashicorp(self, number: int, bootstrap: bool) -> list[str]:
         command = [str(PROGRAMS / "wordtracker"), f"--raft_id={self.ids[number]}"]
-        command += [f"--address={self.addresses[number]}", f"--raft_data_dir={self.folder}"]
+        command += [f"--address={self.addresses[number]}", f"--raft_data_dir={self.directory}"]
         command += [f"--heartbeat_timeout={self.timing.heartbeat_timeout_ms}ms"]
         command += [f"--election_timeout={self.timing.election_timeout_ms}ms"]
         command += [f"--leader_lease_timeout={self.timing.leader_lease_timeout_ms}ms"]
@@ -76,7 +76,7 @@ class Trackers:
     def raftadmin(self, *arguments: str) -> None:
         """By Go's own command, at the leader."""
         command = [PROGRAMS / "raftadmin", "--leader", self.target, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_PATIENCE_S, check=True)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_S, check=True)
         if "error:" in done.stderr:
             raise RuntimeError(done.stderr)
 
@@ -98,7 +98,7 @@ class Trackers:
 
     def failover_ms(self, prefix: str) -> float:
         """Kill the leader under the load of ten workers: the longest time between two acknowledged words."""
-        journal = self.folder / f"{prefix}.acknowledged"
+        journal = self.directory / f"{prefix}.acknowledged"
         flags = ["--addresses", self.target, "--count", "0", "--prefix", prefix, "--acknowledged", journal]
         hammer = subprocess.Popen([PROGRAMS / "hammer", *flags], stdout=subprocess.PIPE, text=True)
         _until_longer(journal, 1_000)
@@ -107,7 +107,7 @@ class Trackers:
         self._end(number)
         _until_longer(journal, journal.stat().st_size + 10_000)
         hammer.send_signal(signal.SIGINT)
-        out, _ = hammer.communicate(timeout=_PATIENCE_S)
+        out, _ = hammer.communicate(timeout=_TIMEOUT_S)
         self.start_node(number)
         time.sleep(2)  # the node that was killed catches up
         return float(json.loads(out)["longest_gap_ms"])
@@ -124,7 +124,7 @@ class Trackers:
 
 
 def _until_longer(file: Path, size: int) -> None:
-    deadline = time.monotonic() + _PATIENCE_S
+    deadline = time.monotonic() + _TIMEOUT_S
     while not file.exists() or file.stat().st_size < size:
         if time.monotonic() > deadline:
             raise TimeoutError(f"{file} does not grow; is there a leader?")
@@ -136,20 +136,20 @@ def main(rounds: int, kills: int) -> None:
     if shutil.which("go") is None:
         sys.exit("side_by_side: needs Go, to build the nodes that ours are compared with")
     subprocess.run(["make", "--quiet", "engine"], cwd=ROOT, check=True)
-    with work_folder(None) as folder:
-        with _clusters(folder, HASHICORP) as clusters:
+    with work_directory(None) as directory:
+        with _clusters(directory, HASHICORP) as clusters:
             _loops(clusters, rounds)
             _failover(clusters, kills)
-        with _clusters(folder, FAST) as clusters:
+        with _clusters(directory, FAST) as clusters:
             _failover(clusters, kills)
 
 
 @contextlib.contextmanager
-def _clusters(folder: Path, timing: Timing) -> Iterator[list[Trackers]]:
+def _clusters(directory: Path, timing: Timing) -> Iterator[list[Trackers]]:
     """One of each kind, which run."""
     clusters = []
     for kind in KINDS:
-        place = folder / f"{kind}-{timing.name}"
+        place = directory / f"{kind}-{timing.name}"
         os.mkdir(place)
         clusters.append(Trackers(kind, place, timing))
     try:

@@ -14,7 +14,7 @@ from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, MA
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
-_PATIENCE_S = 120.0
+_TIMEOUT_S = 120.0
 _PAUSE_S = 0.02
 _SETTLE_S = 2.0
 _MAKER, _TAKER = 1, 2
@@ -32,7 +32,7 @@ async def _measure(orders: int, *, typed: bool) -> None:
     """Print how long the taker waits for all of its reports, how long another client does, and the elections."""
     async with (
         running_cluster() as cluster,
-        ExchangeClient(cluster.addresses, account=_MAKER, timeout_s=_PATIENCE_S) as other,
+        ExchangeClient(cluster.addresses, account=_MAKER, timeout_s=_TIMEOUT_S) as other,
     ):
         await _rest(other, orders)
         await asyncio.sleep(_SETTLE_S)
@@ -62,7 +62,7 @@ def _take(addresses: Sequence[str], orders: int, typed: bool) -> tuple[int, floa
     """Sweep the book; returns the number of reports, and the seconds until the last one has come."""
 
     async def take() -> tuple[int, float]:
-        async with ExchangeClient(addresses, account=_TAKER, timeout_s=_PATIENCE_S) as taker:
+        async with ExchangeClient(addresses, account=_TAKER, timeout_s=_TIMEOUT_S) as taker:
             began = time.perf_counter()
             if typed:
                 count = len(await taker.market_order(SYMBOL, BUY, str(orders), cl_ord_id=1))

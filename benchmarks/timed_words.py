@@ -1,4 +1,4 @@
-"""``examples/words.py`` with a timing profile: timed_words.py ID ADDRESS FOLDER PROFILE [bootstrap]"""
+"""``examples/words.py`` with a timing profile: timed_words.py ID ADDRESS DIRECTORY PROFILE [bootstrap]"""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from matchengine.service import serve
 EXAMPLE = Path(__file__).resolve().parents[1] / "examples" / "words.py"
 
 
-def main(raft_id: str, address: str, folder: str, profile: str, *more: str) -> None:
+def main(raft_id: str, address: str, directory: str, profile: str, *more: str) -> None:
     spec = importlib.util.spec_from_file_location("words", EXAMPLE)
     assert spec is not None
     assert spec.loader is not None
     words = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(words)
     more_settings = {"timing": PROFILES[profile], "client_calls": 0}
-    config = NodeConfig(raft_id, address, Path(folder) / raft_id, bootstrap="bootstrap" in more, **more_settings)
+    config = NodeConfig(raft_id, address, Path(directory) / raft_id, bootstrap="bootstrap" in more, **more_settings)
     run(run_node(RaftNode(config, words.WordTracker(), [serve(words.Example().add_to)])))
 
 

@@ -43,7 +43,7 @@ LONG_LEAD_IN = 300
 #: The lead-in after which the feeds of a gateway that hangs have filled their windows.
 HUNG_LEAD_IN = 1200
 #: How long clients may take to get the last trades of a piece, and how often they are asked.
-PATIENCE_S = 10.0
+TIMEOUT_S = 10.0
 LOOK_S = 0.01
 
 
@@ -199,7 +199,7 @@ class Bench:
             answered = time.monotonic()
             trades += await self._trades()
             while (got := await readers.got())["trades"] != trades:
-                if got["dropped"] or time.monotonic() > answered + PATIENCE_S:
+                if got["dropped"] or time.monotonic() > answered + TIMEOUT_S:
                     raise SystemExit(f"{case}: {got['trades']} of {trades} trades; {got['dropped']} connections ended")
                 await asyncio.sleep(LOOK_S)
             self.delivered[case]["late_ms"] += round(1000 * (time.monotonic() - answered))

@@ -17,14 +17,14 @@ from typing import Any
 from benchmarks import web_clients
 from benchmarks.cluster import cpu_s
 from matchengine.cli.loop import run
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import WebLimits
 
 #: All clients have one address here.
 _LIMITS = WebLimits(max_client_weight=0, max_requests=4096, max_client_connections=1000)
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 #: Imported once for all processes.
 _PRELOADED = [__name__, "matchengine.gateways.web.server", "uvloop"]
 
@@ -46,7 +46,7 @@ class Child:
     async def ask(self, message: object = None) -> Any:
         """The answer to a message."""
         self._asking.send(message)
-        if not await asyncio.to_thread(self._asking.poll, _PATIENCE_S):
+        if not await asyncio.to_thread(self._asking.poll, _TIMEOUT_S):
             raise SystemExit(f"process {self.pid} does not answer")
         return self._asking.recv()
 
@@ -76,7 +76,7 @@ class Audience:
         self, stack: contextlib.ExitStack, processors: Sequence[int], nodes: Sequence[str], symbol: str, count: int
     ) -> None:
         (address,) = free_addresses(1)
-        keys = stack.enter_context(work_folder(None)) / "keys"
+        keys = stack.enter_context(work_directory(None)) / "keys"
         self._count = count
         self.gateway = Child(processors, _gateway, address, nodes, keys, symbol, bool(count))
         stack.callback(self.gateway.close)

@@ -1,6 +1,6 @@
 """Write the pages of the documentation site: those of this repository, and references that are made from the program.
 
-python docs/site_pages.py FOLDER
+python docs/site_pages.py DIRECTORY
 
 The README is the first page. The lists below its heading "Documentation" are the parts of the site's table of contents.
 """
@@ -44,7 +44,7 @@ def site_places() -> dict[Path, str]:
     return {**front, **others, **docs, DECISIONS: "adr/index.md"}
 
 
-def page_text(page: Path, places: dict[Path, str], folder: Path) -> str:
+def page_text(page: Path, places: dict[Path, str], directory: Path) -> str:
     """The text of a page. Files that are not pages are copied, so that readers can download them."""
     here = os.path.dirname(places[page])
 
@@ -56,8 +56,8 @@ def page_text(page: Path, places: dict[Path, str], folder: Path) -> str:
             return f"] (`{target.relative_to(ROOT)}`)"
         else:
             place = f"files/{target.relative_to(ROOT)}"
-            (folder / place).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(target, folder / place)
+            (directory / place).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(target, directory / place)
         return f"]({os.path.relpath(place, here)}{link[2] or ''})"
 
     return LINK.sub(moved, page.read_text())
@@ -133,18 +133,18 @@ GENERATED = {
 }
 
 
-def main(folder: Path) -> None:
-    """Replace the folder by the pages of the site."""
-    shutil.rmtree(folder, ignore_errors=True)
+def main(directory: Path) -> None:
+    """Replace the directory by the pages of the site."""
+    shutil.rmtree(directory, ignore_errors=True)
     places = site_places()
-    texts = {place: page_text(page, places, folder) for page, place in places.items() if page != DECISIONS}
+    texts = {place: page_text(page, places, directory) for page, place in places.items() if page != DECISIONS}
     texts["adr/index.md"] = "# Design decisions\n\n```{toctree}\n:glob:\n\n*\n```\n"
     texts["index.md"] += contents(texts["index.md"])
     for place, make in ((place, make) for pages in GENERATED.values() for place, make in pages.items()):
         texts[place] = make()
     for place, text in texts.items():
-        (folder / place).parent.mkdir(parents=True, exist_ok=True)
-        (folder / place).write_text(text)
+        (directory / place).parent.mkdir(parents=True, exist_ok=True)
+        (directory / place).write_text(text)
 
 
 if __name__ == "__main__":

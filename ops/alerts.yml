@@ -42,7 +42,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Nodes of {{ $labels.job }} have given different answers to the same commands"
-          action: Run `matchengine cluster status`, which compares their states, and keep the folder of each node. Replace those that differ from the majority.
+          action: Run `matchengine cluster status`, which compares their states, and keep the directory of each node. Replace those that differ from the majority.
 
       - alert: MatchengineElections
         expr: increase(matchengine_terms_total[15m]) > 3

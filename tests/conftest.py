@@ -93,11 +93,11 @@ def _own_log() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def shared_data() -> Path:
-    """The folder of test data; without it a test is skipped, or fails where the data are required."""
-    folder = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
-    if folder.is_dir():
-        return folder
-    reason = f"no test data at {folder}; MATCHENGINE_DATA names another place"
+    """The directory of test data; without it a test is skipped, or fails where the data are required."""
+    directory = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
+    if directory.is_dir():
+        return directory
+    reason = f"no test data at {directory}; MATCHENGINE_DATA names another place"
     if os.environ.get("MATCHENGINE_REQUIRE_DATA") == "1":
         pytest.fail(reason)
     pytest.skip(reason)
@@ -119,14 +119,14 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 @pytest.fixture(scope="session")
 def go_programs() -> GoPrograms:
-    """Folders of the Go programs by kind of node; without Go a test is skipped, or fails where Go is required."""
+    """Directories of the Go programs by kind of node; without Go a test is skipped, or fails where Go is required."""
     if shutil.which("go") is None:
         reason = "Go is not installed; it builds the nodes on HashiCorp Raft"
         if os.environ.get("MATCHENGINE_REQUIRE_GO") == "1":
             pytest.fail(reason)
         pytest.skip(reason)
     programs = GoPrograms()
-    programs["go"]  # what the tests of the engine look for in the folder
+    programs["go"]  # what the tests of the engine look for in the directory
     return programs
 
 

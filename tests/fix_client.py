@@ -10,7 +10,7 @@ from fix_rules import Checker
 from matchengine.gateways.fix.codec import Decoder, frame, pack
 from matchengine.gateways.fix.times import format_time
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 class FixClient:
@@ -33,7 +33,7 @@ class FixClient:
         """Connect and log on; the numbers go on unless a field resets them."""
         self.disconnect()
         host, _, port = self.address.rpartition(":")
-        self._socket = socket.create_connection((host, int(port)), PATIENCE_S)
+        self._socket = socket.create_connection((host, int(port)), TIMEOUT_S)
         if self.tls is not None:
             self._socket = self.tls.wrap_socket(self._socket, server_hostname=host)
         self._decoder, self._decoded, self._asked = Decoder(), [], 0

@@ -39,7 +39,7 @@ class Start(msgspec.Struct):
 
     arguments: list[str]
     environment: dict[str, str]
-    folder: str
+    directory: str
     has_own_session: bool
 
 
@@ -156,11 +156,11 @@ def become(start, files):
         os.close(file)
     os.environ.clear()
     os.environ.update(start.environment)
-    os.chdir(start.folder)
+    os.chdir(start.directory)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if start.arguments[0] == "-m":
         _, module, *sys.argv[1:] = start.arguments
-        sys.path[0] = start.folder
+        sys.path[0] = start.directory
         runpy.run_module(module, run_name="__main__", alter_sys=True)
     else:
         sys.argv = start.arguments

@@ -1,4 +1,4 @@
-"""Folders as they were in an older commit."""
+"""Directories as they were in an older commit."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ ROOT = Path(__file__).resolve().parents[1]
 
 
 def program_at(commit, tmp_path_factory, name="src"):
-    """The folder ``name`` of an older program; without history a test is skipped, or fails where that is required."""
+    """The directory ``name`` of an older version; without history a test is skipped, or fails if it is required."""
     reason = "git is not installed"
     if shutil.which("git") is not None:
         command = ["git", "archive", "--format=zip", commit, name]
         archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
         if archive.returncode == 0:
-            folder = tmp_path_factory.mktemp("old")
-            zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(folder)
-            return folder / name
+            directory = tmp_path_factory.mktemp("old")
+            zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(directory)
+            return directory / name
         reason = f"commit {commit[:7]} is not in the repository's history: {archive.stderr.decode().strip()}"
     return skip_unless_required("MATCHENGINE_REQUIRE_HISTORY", reason)

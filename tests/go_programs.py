@@ -15,7 +15,7 @@ FIX_MODULE = ROOT / "tests" / "interop" / "quickfixgo"
 
 
 class GoPrograms(UserDict[str, Path]):
-    """Folders of the programs by kind of node.
+    """Directories of the programs by kind of node.
 
     ``go`` has all of them.  ``go-1.5.0`` has the word tracker and what reads its log, built against that version of
     HashiCorp Raft.  ``raftadmin-1.2.0`` has the one that raft-grpc-example has pinned all the time.
@@ -25,33 +25,33 @@ class GoPrograms(UserDict[str, Path]):
     def __missing__(self, kind: str) -> Path:
         name, _, version = kind.partition("-")
         if kind == "go":
-            folder = build(BUILT, "./cmd/...", "github.com/Jille/raftadmin/cmd/raftadmin")
+            directory = build(BUILT, "./cmd/...", "github.com/Jille/raftadmin/cmd/raftadmin")
         elif name == "go":
             programs = ("./cmd/wordtracker", "./cmd/raftlog")
-            folder = build(BUILT / f"v{version}", f"-modfile=versions/v{version}.mod", *programs)
+            directory = build(BUILT / f"v{version}", f"-modfile=versions/v{version}.mod", *programs)
         elif kind == "raftadmin-1.2.0":
-            folder = build(BUILT / kind, "-modfile=versions/v1.3.11.mod", "github.com/Jille/raftadmin/cmd/raftadmin")
+            directory = build(BUILT / kind, "-modfile=versions/v1.3.11.mod", "github.com/Jille/raftadmin/cmd/raftadmin")
         elif kind == "quickfixgo":
-            folder = build(BUILT / kind, ".", module=FIX_MODULE)
+            directory = build(BUILT / kind, ".", module=FIX_MODULE)
         else:
             raise KeyError(kind)
-        self[kind] = folder
-        return folder
+        self[kind] = directory
+        return directory
 
 
-def build(folder: Path, *arguments: str, module: Path = MODULE) -> Path:
-    """``go build`` of the ``module`` into ``folder``; one process at a time, and only once when nothing has changed."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / ".lock").open("w") as lock:
+def build(directory: Path, *arguments: str, module: Path = MODULE) -> Path:
+    """``go build`` of ``module`` into ``directory``; one process at a time, and only once when nothing has changed."""
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         done = subprocess.run(
-            ["go", "build", "-o", f"{folder}/", *arguments], cwd=module, capture_output=True, text=True, check=False
+            ["go", "build", "-o", f"{directory}/", *arguments], cwd=module, capture_output=True, text=True, check=False
         )
     assert done.returncode == 0, done.stderr
-    return folder
+    return directory
 
 
-def module_folder(name: str) -> Path:
+def module_directory(name: str) -> Path:
     """Where the sources of a module are that the FIX client needs."""
     command = ["go", "list", "-m", "-f", "{{.Dir}}", name]
     return Path(subprocess.run(command, cwd=FIX_MODULE, capture_output=True, text=True, check=True).stdout.strip())

@@ -14,8 +14,8 @@ from matchengine.errors import MatchEngineError
 
 @pytest.fixture
 def checkout(tmp_path, monkeypatch):
-    """A folder with one module, compiled after it was written, in a checkout."""
-    monkeypatch.setattr(kernel_build, "_FOLDER", tmp_path)
+    """A directory with one module, compiled after it was written, in a checkout."""
+    monkeypatch.setattr(kernel_build, "_DIRECTORY", tmp_path)
     monkeypatch.setattr(kernel_build, "_SETUP", tmp_path / "setup.py")
     monkeypatch.setattr(kernel_build, "IS_COMPILED", True)
     for name, time in (("setup.py", 100), ("levels.py", 100), ("levels.so", 200)):

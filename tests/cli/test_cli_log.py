@@ -98,7 +98,7 @@ def test_any_bytes_have_some_text():
 
 
 @pytest.fixture
-def folder(tmp_path):
+def directory(tmp_path):
     """The directory of a node that has stopped, with four entries."""
     storage = open_storage(tmp_path / "a", "a")
     storage.stable.save(HardState(2, "a"))
@@ -115,42 +115,42 @@ def folder(tmp_path):
     return tmp_path / "a"
 
 
-def test_a_line_has_index_term_time_and_text(folder, capsys):
-    assert main(["log", "show", str(folder)]) == 0
+def test_a_line_has_index_term_time_and_text(directory, capsys):
+    assert main(["log", "show", str(directory)]) == 0
     first, second, third, _ = capsys.readouterr().out.splitlines()
     assert first.split(maxsplit=2) == ["1", "1", "members: a at h:1, b at h:2 without a vote"]
     assert second.split(maxsplit=3) == ["2", "2", "2023-11-14T22:13:20.123+00:00", "a leader begins its term"]
     assert third.endswith(r"'a\x1b[31m'")
 
 
-def test_a_part_can_be_printed_as_json(folder, capsys):
-    assert main(["log", "show", str(folder), "--first", "2", "--last", "3", "--json"]) == 0
+def test_a_part_can_be_printed_as_json(directory, capsys):
+    assert main(["log", "show", str(directory), "--first", "2", "--last", "3", "--json"]) == 0
     second, third = map(json.loads, capsys.readouterr().out.splitlines())
     assert (second["index"], second["type"], third["text"]) == (2, "noop", r"session opened for 'a\x1b[31m'")
 
 
-def test_the_ids_of_sessions_stay_secret(folder, capsys):
-    main(["log", "show", str(folder)])
-    main(["log", "show", str(folder), "--json"])
+def test_the_ids_of_sessions_stay_secret(directory, capsys):
+    main(["log", "show", str(directory)])
+    main(["log", "show", str(directory), "--json"])
     out = capsys.readouterr().out.lower()
     assert str(SECRET) not in out
     assert f"{SECRET:x}" not in out
 
 
-def test_damage_is_reported_after_what_can_be_read(folder, capsys):
-    (segment,) = (folder / "log").glob("*.log")
+def test_damage_is_reported_after_what_can_be_read(directory, capsys):
+    (segment,) = (directory / "log").glob("*.log")
     data = segment.read_bytes()
     at = data.index(b"a\x1b[31m")
     segment.write_bytes(data[:at] + b"b" + data[at + 1 :])
-    assert main(["log", "show", str(folder)]) == 1
+    assert main(["log", "show", str(directory)]) == 1
     assert "after entry 0" in capsys.readouterr().err
     assert segment.read_bytes()[at : at + 1] == b"b"  # nothing was repaired
 
 
-def test_a_directory_in_use_is_refused(folder, capsys):
-    storage = open_storage(folder, "a")
-    assert main(["log", "show", str(folder)]) == 3
+def test_a_directory_in_use_is_refused(directory, capsys):
+    storage = open_storage(directory, "a")
+    assert main(["log", "show", str(directory)]) == 3
     assert "another process uses this directory" in capsys.readouterr().err
     storage.close()
-    assert main(["log", "show", str(folder.parent / "b")]) == 3
+    assert main(["log", "show", str(directory.parent / "b")]) == 3
     assert "not a node's directory" in capsys.readouterr().err

@@ -122,12 +122,12 @@ def test_reports_never_replace_the_recording(path, capsys):
     same = str(Path(path).parent / "." / "some.bin")
     assert main(["replay", path, "--format", "flash", "--nodes", "0", "--reports", same]) == 2
     assert "would overwrite the recording" in capsys.readouterr().err
-    folder = Path(path).parent
-    assert main(["replay", str(folder), "--format", "lobster", "--nodes", "0", "--reports", path]) == 2
+    directory = Path(path).parent
+    assert main(["replay", str(directory), "--format", "lobster", "--nodes", "0", "--reports", path]) == 2
     assert "would overwrite the recording" in capsys.readouterr().err
-    other_name = folder.parent / "linked.bin"
+    other_name = directory.parent / "linked.bin"
     other_name.hardlink_to(path)
-    for recording, form in ((path, "flash"), (str(folder), "lobster")):
+    for recording, form in ((path, "flash"), (str(directory), "lobster")):
         assert main(["replay", recording, "--format", form, "--nodes", "0", "--reports", str(other_name)]) == 2
         assert "would overwrite the recording" in capsys.readouterr().err
     assert Path(path).read_bytes() == before

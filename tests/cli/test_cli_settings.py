@@ -10,7 +10,7 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.cli.node import reload_settings
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
 from matchengine.replication.config import NodeConfig
 
@@ -120,7 +120,7 @@ def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_from_windows_with_paths_in_the_home_folder(tmp_path, monkeypatch, encoding):
+def test_a_file_from_windows_with_paths_in_the_home_directory(tmp_path, monkeypatch, encoding):
     started = []
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
@@ -130,16 +130,16 @@ def test_a_file_from_windows_with_paths_in_the_home_folder(tmp_path, monkeypatch
     assert (started[0].data_dir, started[0].tls) == (tmp_path / "data", f"{tmp_path}/certs")
 
 
-def test_variables_have_paths_in_the_home_folder(tmp_path, monkeypatch):
+def test_variables_have_paths_in_the_home_directory(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv(PROGRAM_VARIABLE, "~/engine")
     (tmp_path / "engine").touch(0o700)
     assert find_program() == tmp_path / "engine"
     with pytest.raises(ValueError, match=f"{tmp_path}/certs"):
-        TlsFolder("~/certs")
+        TlsDirectory("~/certs")
 
 
-def test_a_node_keeps_its_data_in_a_folder_with_the_name_of_the_tilde(tmp_path, monkeypatch):
+def test_a_node_keeps_its_data_in_a_directory_with_the_name_of_the_tilde(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "~" / "data").mkdir(parents=True)
     assert NodeConfig("a", "127.0.0.1:7", "~/data").data_dir == "~/data"

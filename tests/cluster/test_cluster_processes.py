@@ -1,4 +1,4 @@
-"""Throw-away folders and node processes, without nodes."""
+"""Throw-away directories and node processes, without nodes."""
 
 import contextlib
 import os
@@ -8,37 +8,37 @@ import subprocess
 
 import pytest
 
-from matchengine.cluster import folders, local, processes
-from matchengine.cluster.folders import file_system, work_folder
+from matchengine.cluster import directories, local, processes
+from matchengine.cluster.directories import file_system, work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses, process_stat
 from matchengine.errors import ClusterError
 
 
-def test_a_work_folder_is_new_and_goes_away(tmp_path):
-    with work_folder(tmp_path) as folder:
-        assert folder.parent == tmp_path
-        (folder / "data").mkdir()
-        (folder / "data" / "file").write_text("x")
+def test_a_work_directory_is_new_and_goes_away(tmp_path):
+    with work_directory(tmp_path) as directory:
+        assert directory.parent == tmp_path
+        (directory / "data").mkdir()
+        (directory / "data" / "file").write_text("x")
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_work_folder_is_on_a_disk(monkeypatch, tmp_path):
-    monkeypatch.setattr(folders.tempfile, "gettempdir", lambda: "/dev/shm")
+def test_a_work_directory_is_on_a_disk(monkeypatch, tmp_path):
+    monkeypatch.setattr(directories.tempfile, "gettempdir", lambda: "/dev/shm")
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(folders, "file_system", lambda path: "tmpfs" if str(path) == "/dev/shm" else "ext4")
-    with work_folder(None) as folder:
-        assert folder.parent == tmp_path
-    monkeypatch.setattr(folders, "file_system", lambda path: "tmpfs")
-    with pytest.raises(ClusterError, match="--work-dir"), work_folder(None):
+    monkeypatch.setattr(directories, "file_system", lambda path: "tmpfs" if str(path) == "/dev/shm" else "ext4")
+    with work_directory(None) as directory:
+        assert directory.parent == tmp_path
+    monkeypatch.setattr(directories, "file_system", lambda path: "tmpfs")
+    with pytest.raises(ClusterError, match="--work-dir"), work_directory(None):
         pass
 
 
-def test_a_named_work_folder_must_be_usable(monkeypatch, tmp_path):
-    with pytest.raises(ClusterError, match="none: No such file or directory"), work_folder(tmp_path / "none"):
+def test_a_named_work_directory_must_be_usable(monkeypatch, tmp_path):
+    with pytest.raises(ClusterError, match="none: No such file or directory"), work_directory(tmp_path / "none"):
         pass
-    monkeypatch.setattr(folders, "file_system", lambda path: "tmpfs")
-    with pytest.raises(ClusterError, match=r"is in memory \(tmpfs\)"), work_folder(tmp_path):
+    monkeypatch.setattr(directories, "file_system", lambda path: "tmpfs")
+    with pytest.raises(ClusterError, match=r"is in memory \(tmpfs\)"), work_directory(tmp_path):
         pass
 
 
@@ -47,11 +47,11 @@ def test_the_innermost_mount_decides(monkeypatch, tmp_path):
     mounts.write_text(f"a / ext4 rw 0 0\nb {tmp_path}/in tmpfs rw 0 0\nc {tmp_path}/inner xfs rw 0 0\n")
     with mounts.open("ab") as file:
         file.write(b"d %b/my\\040\xff ramfs rw 0 0\n" % os.fsencode(tmp_path))
-    monkeypatch.setattr(folders, "_MOUNTS", mounts)
+    monkeypatch.setattr(directories, "_MOUNTS", mounts)
     assert file_system(tmp_path) == "ext4"
     assert file_system(tmp_path / "in" / "side") == "tmpfs"
     assert file_system(tmp_path / os.fsdecode(b"my \xff") / "side") == "ramfs"
-    monkeypatch.setattr(folders, "_MOUNTS", tmp_path / "none")
+    monkeypatch.setattr(directories, "_MOUNTS", tmp_path / "none")
     assert file_system(tmp_path) == ""
 
 

@@ -23,7 +23,7 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 COMMAND = [sys.executable, "-m", "matchengine.cli.main"]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(Path(matchengine.__file__).parents[1])}
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 def lines_of(done):
@@ -33,30 +33,32 @@ def lines_of(done):
 
 def get(address, path, method="GET", headers=None):
     """Status and body of an answer over HTTP."""
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_S)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
         connection.request(method, path, headers=headers or {})
         response = connection.getresponse()
         return response.status, response.read().decode()
 
 
 class Exchange(contextlib.ExitStack):
-    """Processes that work in ``folder``, and end with the block."""
+    """Processes that work in ``directory``, and end with the block."""
 
-    def __init__(self, folder):
+    def __init__(self, directory):
         super().__init__()
-        self.folder = folder
+        self.directory = directory
         self.address, self.metrics, self.order_entry, self.web, self.follower = free_addresses(5)
 
     def start(self, line, program=COMMAND, **more):
-        with (self.folder / "log").open("ab") as log:
-            process = subprocess.Popen([*program, *line.split()], env=ENVIRONMENT, cwd=self.folder, stderr=log, **more)
+        with (self.directory / "log").open("ab") as log:
+            process = subprocess.Popen(
+                [*program, *line.split()], env=ENVIRONMENT, cwd=self.directory, stderr=log, **more
+            )
         self.enter_context(process)
         self.callback(process.terminate)
         return process
 
     def until(self, check, process):
         """Poll until ``check`` holds; it is false or cannot connect before."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             with contextlib.suppress(ConnectionError, grpc.RpcError):
                 if check():
@@ -64,7 +66,7 @@ class Exchange(contextlib.ExitStack):
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(0.05)
                 break
-        raise AssertionError(f"{process.args} is not ready:\n{(self.folder / 'log').read_text()}")
+        raise AssertionError(f"{process.args} is not ready:\n{(self.directory / 'log').read_text()}")
 
     def start_node(self, options):
         self.node = self.start(f"node --address {self.address} {options}")
@@ -73,7 +75,7 @@ class Exchange(contextlib.ExitStack):
     def _leads(self):
         # Not by `cluster status`, which would also call the address that a stored directory remembers.
         with grpc.insecure_channel(self.address, [("grpc.use_local_subchannel_pool", 1)]) as channel:
-            return ClusterStub(channel).Status(StatusRequest(), timeout=PATIENCE_S).role == "leader"
+            return ClusterStub(channel).Status(StatusRequest(), timeout=TIMEOUT_S).role == "leader"
 
     def start_web(self):
         gateway = self.start(f"web --listen {self.web} --addresses {self.address}")
@@ -81,7 +83,7 @@ class Exchange(contextlib.ExitStack):
 
     def run(self, line):
         """Run a command; ``@`` is the node's address."""
-        with contextlib.chdir(self.folder):
+        with contextlib.chdir(self.directory):
             return run_here(*shlex.split(line.replace("@", self.address)))
 
     def call(self, line):

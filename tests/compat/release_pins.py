@@ -19,7 +19,7 @@ PINS = Path(__file__).with_name("pins")
 
 
 def running(ask):
-    with tempfile.TemporaryDirectory() as folder, Exchange(Path(folder)) as exchange:
+    with tempfile.TemporaryDirectory() as directory, Exchange(Path(directory)) as exchange:
         yield from ask(exchange)
 
 

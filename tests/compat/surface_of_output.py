@@ -129,7 +129,7 @@ def answers(exchange):
     if flags_of("node --config"):
         settings = tomllib.loads(exchange.run("node --id a --data-dir a --print-config").out)
         yield "settings", list(settings)
-        yield "log", list(json.loads((exchange.folder / "log").read_text().splitlines()[0]))
+        yield "log", list(json.loads((exchange.directory / "log").read_text().splitlines()[0]))
     if flags_of("web"):
         (key,) = lines_of(exchange.run("access key 2 --json"))
         exchange.start_web()
@@ -154,9 +154,9 @@ def metrics(text):
 def slow_answers(exchange):
     """Of the commands that follow feeds, or work for a while."""
     start(exchange)
-    (exchange.folder / "day").mkdir()
+    (exchange.directory / "day").mkdir()
     for name, text in RECORDED_DAY.items():
-        (exchange.folder / "day" / name).write_text(text)
+        (exchange.directory / "day" / name).write_text(text)
     lines = [
         "instrument add ACME --tick 0.01 --lot 1",
         "submit ACME sell 50 10.00 --id 1",

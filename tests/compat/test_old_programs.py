@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import pytest
-from exchange_under_test import ENVIRONMENT, PATIENCE_S, Exchange
+from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange
 from release_pins import PINS
 
 from git_history import program_at
@@ -28,7 +28,7 @@ def examples(request, tmp_path_factory):
 
 def run(program, *words):
     command, place = [sys.executable, program, *words], {"cwd": program.parent, "env": ENVIRONMENT}
-    done = subprocess.run(command, **place, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    done = subprocess.run(command, **place, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stderr
     return done
 

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from exchange_under_test import COMMAND, ENVIRONMENT, PATIENCE_S, Exchange, lines_of
+from exchange_under_test import COMMAND, ENVIRONMENT, TIMEOUT_S, Exchange, lines_of
 from library_nodes import Cluster
 
 import matchengine
@@ -123,7 +123,7 @@ def play(tmp_path):
 
     async def playing(scenario):
         cluster = Cluster(tmp_path, "ab")
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             try:
                 await cluster.start("a", machine=Recorder, bootstrap=True)
                 await scenario(cluster, await cluster.leader())

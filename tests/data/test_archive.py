@@ -20,7 +20,7 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 
-FOLDER = Path("/archive/trades/ACME")
+DIRECTORY = Path("/archive/trades/ACME")
 MIDNIGHT_NS = 1_790_380_800_000_000_000
 TRADES = 60
 
@@ -67,13 +67,13 @@ def trades(first, last):
 
 
 def archive(fs, feed, most_rows=25, tell=lambda _: None):
-    files = ArchiveFiles(fs, FOLDER, feed.row_id, most_rows)
+    files = ArchiveFiles(fs, DIRECTORY, feed.row_id, most_rows)
     asyncio.run(Archiver(feed, files, 0, tell).run(once=True))
 
 
 def found(fs):
     """The ids in the files, in order of their names, which readers see."""
-    names = [path for path, _ in fs.files() if path.parent == FOLDER and not path.name.startswith(".")]
+    names = [path for path, _ in fs.files() if path.parent == DIRECTORY and not path.name.startswith(".")]
     tables = {path.name: pq.read_table(io.BytesIO(fs.peek(path))) for path in names}
     return {name: table["trade_id"].to_pylist() for name, table in tables.items()}
 
@@ -152,25 +152,25 @@ def test_a_gap_is_told_and_begins_a_new_file():
     assert all(not progress.missing for progress in told)
     # An archive that was away for too long.
     fs = SimulatedFileSystem()
-    ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 9), 15)
+    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 9), 15)
     told.clear()
     archive(fs, feed, 1000, told.append)
     assert (told[0].missing, told[0].rows, told[0].sequence) == (10, 0, 25)
     assert [*found(fs).values()] == [[*range(1, 10)], [*range(16, 31)], [*range(31, 61)]]
-    assert ArchiveFiles(fs, FOLDER, "trade_id").span.sequence == 100
+    assert ArchiveFiles(fs, DIRECTORY, "trade_id").span.sequence == 100
 
 
 def test_the_files_follow_a_feed_without_rows():
     fs = SimulatedFileSystem()
-    files = ArchiveFiles(fs, FOLDER, "trade_id")
+    files = ArchiveFiles(fs, DIRECTORY, "trade_id")
     files.add(trades(1, 3), 5)
     assert files.add(trades(1, 0), 500) == 0
-    assert ArchiveFiles(fs, FOLDER, "trade_id").span.sequence == 500
+    assert ArchiveFiles(fs, DIRECTORY, "trade_id").span.sequence == 500
     assert ids(fs) == [1, 2, 3]
 
 
 def test_only_unfinished_files_of_the_archive_are_removed(tmp_path):
-    """Jupyter and file managers keep hidden files and folders wherever they have been."""
+    """Jupyter and file managers keep hidden files and directories wherever they have been."""
     unfinished = [".2026-09-25-001.parquet", ".2026-09-25-001.parquet.tmp"]
     for name in (*unfinished, ".DS_Store"):
         (tmp_path / name).touch()
@@ -182,8 +182,8 @@ def test_only_unfinished_files_of_the_archive_are_removed(tmp_path):
 def test_rows_with_other_columns_begin_a_new_file():
     """After an upgrade, the archive goes on during the same day."""
     fs = SimulatedFileSystem()
-    ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 3).drop_columns(["taker"]), 5)
-    ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 6), 10)
+    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 3).drop_columns(["taker"]), 5)
+    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 6), 10)
     assert found(fs) == {"2026-09-25-001.parquet": [1, 2, 3], "2026-09-25-002.parquet": [4, 5, 6]}
 
 
@@ -191,7 +191,7 @@ def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
     finer = trade_table([pb.Trade(trade_id=61, price="1.255", quantity="1", exchange_time=2 * MIDNIGHT_NS)])
     for step in count(1):
         fs, calls = SimulatedFileSystem(), count(1)
-        ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, TRADES), 100)
+        ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, TRADES), 100)
 
         def crash(_operation, _path, calls=calls, step=step):
             if next(calls) >= step:
@@ -199,15 +199,15 @@ def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
 
         fs.fault = crash
         with suppress(PowerLoss):
-            ArchiveFiles(fs, FOLDER, "trade_id").add(finer, 105)
+            ArchiveFiles(fs, DIRECTORY, "trade_id").add(finer, 105)
             break
         fs.fault = lambda _operation, _path: None
         fs.lose_power(random.Random(step))
-        files = ArchiveFiles(fs, FOLDER, "trade_id")
+        files = ArchiveFiles(fs, DIRECTORY, "trade_id")
         assert files.span.sequence in (100, 105)
         files.add(finer, 105)
         assert ids(fs) == [*range(1, TRADES + 2)]
-        schemas = [pq.read_schema(io.BytesIO(fs.peek(FOLDER / name))) for name in found(fs)]
+        schemas = [pq.read_schema(io.BytesIO(fs.peek(DIRECTORY / name))) for name in found(fs)]
         assert [schema.field("price").type.scale for schema in schemas] == [3, 3, 3]
     assert step > 20
 
@@ -239,7 +239,7 @@ def test_the_rest_of_a_delisted_instrument_is_written():
 
 def test_another_exchange_is_noticed():
     fs = SimulatedFileSystem()
-    ArchiveFiles(fs, FOLDER, "trade_id").add(trades(1, 3), 5000)
+    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 3), 5000)
     with pytest.raises(RefusedError, match="up to sequence 5000, but the exchange only to 100"):
         archive(fs, RecordedFeed())
 
@@ -269,7 +269,7 @@ def test_an_archive_of_a_newer_format_is_refused_and_left_alone(tmp_path):
 @pytest.mark.parametrize("content", [b"", b"PAR1PAR1", b"other"])
 def test_a_damaged_file_is_named(content):
     fs = SimulatedFileSystem()
-    files = ArchiveFiles(fs, FOLDER, "trade_id")
+    files = ArchiveFiles(fs, DIRECTORY, "trade_id")
     files.add(trades(1, 3), 5)
     if content == b"other":
         sink = pa.BufferOutputStream()
@@ -277,21 +277,21 @@ def test_a_damaged_file_is_named(content):
         content = sink.getvalue().to_pybytes()
     fs.poke(files.path, content)
     with pytest.raises(CorruptionError, match="2026-09-25-001"):
-        ArchiveFiles(fs, FOLDER, "trade_id")
+        ArchiveFiles(fs, DIRECTORY, "trade_id")
 
 
 def test_no_symbol_is_left_to_the_exchange_to_refuse():
     feed = RecordedFeed()
     feed.name = ""
-    assert feed.folder == Path("trades")
+    assert feed.directory == Path("trades")
 
 
 @pytest.mark.parametrize("symbol", ["..", "A/B", "_X", ".X", "A B"])
-def test_any_symbol_has_a_folder_of_its_own_that_programs_read(symbol):
+def test_any_symbol_has_a_directory_of_its_own_that_programs_read(symbol):
     feed = RecordedFeed()
     feed.name = symbol
-    assert len(feed.folder.parts) == 2
-    assert feed.folder.name[0] not in "._"
+    assert len(feed.directory.parts) == 2
+    assert feed.directory.name[0] not in "._"
 
 
 class ScriptedNodes:

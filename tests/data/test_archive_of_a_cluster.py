@@ -19,9 +19,9 @@ pytestmark = pytest.mark.integration
 MAKER = 1001
 
 
-async def archiver(cluster, folder, *options):
+async def archiver(cluster, directory, *options):
     """The command, with its output."""
-    command = ["-m", "matchengine.cli.main", "archive", "ACME", "--dir", folder, "--account", str(MAKER), "--books"]
+    command = ["-m", "matchengine.cli.main", "archive", "ACME", "--dir", directory, "--account", str(MAKER), "--books"]
     return await asyncio.create_subprocess_exec(
         *(sys.executable, *command, "--addresses", ",".join(cluster.addresses), *options),
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
@@ -29,12 +29,12 @@ async def archiver(cluster, folder, *options):
     )
 
 
-async def follow(cluster, folder):
+async def follow(cluster, directory):
     """Archive while agents trade; kill the archiver when it has written some files."""
     settings = MarketSettings(seed=1, volatility=0.01, rate=1000, account=MAKER)
     market = asyncio.create_task(run_market(cluster.addresses, "ACME", "100", settings, 600, print))
     await cluster.until("the market is open", lambda: is_listed(cluster))
-    archiving = await archiver(cluster, folder, "--every", "0")
+    archiving = await archiver(cluster, directory, "--every", "0")
     for _ in range(20):
         assert await archiving.stdout.readline()
     archiving.kill()
@@ -43,7 +43,7 @@ async def follow(cluster, folder):
     await asyncio.gather(market, return_exceptions=True)
     async with ExchangeClient(cluster.addresses) as client:  # the agents have taken their orders with them
         await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
-    last = await archiver(cluster, folder, "--once")
+    last = await archiver(cluster, directory, "--once")
     await last.communicate()
     assert last.returncode == 0
 
@@ -56,16 +56,16 @@ async def is_listed(cluster):
     return await asyncio.to_thread(look)
 
 
-def compare(addresses, folder):
+def compare(addresses, directory):
     """The files have what the node knows."""
     with ExchangeReader(addresses, account=MAKER) as reader:
         trades = data.trades(reader, "ACME")
         reports = data.executions(reader, all_reports=True)
         depth = reader.depth("ACME")
     assert trades.num_rows > 20 and depth.bids
-    assert pq.read_table(folder / "trades" / "ACME").equals(trades)
-    assert pq.read_table(folder / "reports" / str(MAKER)).equals(reports)
-    assert book(pq.read_table(folder / "books" / "ACME")) == {
+    assert pq.read_table(directory / "trades" / "ACME").equals(trades)
+    assert pq.read_table(directory / "reports" / str(MAKER)).equals(reports)
+    assert book(pq.read_table(directory / "books" / "ACME")) == {
         (side, level.price): (level.quantity, level.orders)
         for side, levels in (("buy", depth.bids), ("sell", depth.asks))
         for level in levels

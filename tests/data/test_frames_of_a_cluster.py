@@ -43,8 +43,8 @@ def check(addresses):
         ]
 
 
-def send_a_file(addresses, folder):
-    path = folder / "orders.csv"
+def send_a_file(addresses, directory):
+    path = directory / "orders.csv"
     path.write_text(
         "action,cl_ord_id,side,price,quantity,time_in_force\n"
         "new,1,buy,10.25,5,gtc\nreplace,1,,10.30,6,\nnew,2,sell,10.30,4,ioc\ncancel,1,,,,\ncancel,1,,,,\n"

@@ -21,8 +21,8 @@ def library(name):
     return importlib.import_module(name)
 
 
-def read_archive(name, folder):
-    return library(name).read_parquet(folder / "[0-9]*.parquet" if name == "polars" else folder)
+def read_archive(name, directory):
+    return library(name).read_parquet(directory / "[0-9]*.parquet" if name == "polars" else directory)
 
 
 def trades(*prices, day=0):

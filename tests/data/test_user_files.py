@@ -79,7 +79,7 @@ def test_what_cannot_be_unpacked_is_named(saved, monkeypatch):
         read_bytes(path)
 
 
-def test_toml_in_the_home_folder(saved, tmp_path, monkeypatch):
+def test_toml_in_the_home_directory(saved, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     saved(b"\xef\xbb\xbfid = 1\r\nlog = 2\r")
     assert read_toml("~/file") == {"id": 1, "log": 2}

@@ -27,7 +27,7 @@ ROOT = Path(__file__).resolve().parents[2]
 INSTALLED = os.environ.get("MATCHENGINE_INSTALLED")
 PYTHON = INSTALLED or sys.executable
 SOURCES = "" if INSTALLED else str(ROOT / "src")
-PATIENCE_S = 200
+TIMEOUT_S = 200
 BLOCKS = re.compile(r"^```python\n# (\w+\.py)\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", re.DOTALL | re.MULTILINE)
 PAGE = (ROOT / "docs" / "library.md").read_text()
 FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(PAGE)}
@@ -35,23 +35,23 @@ ADDRESSES = sorted(set(re.findall(r"[\d.]+:\d+", "".join(source for source, _ in
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory):
+def directory(tmp_path_factory):
     """The files of the page, with addresses of this machine."""
-    folder = tmp_path_factory.mktemp("library")
+    directory = tmp_path_factory.mktemp("library")
     here = dict(zip(ADDRESSES, free_addresses(len(ADDRESSES)), strict=True))
     for name, (source, _) in FILES.items():
-        (folder / name).write_text(re.sub(r"[\d.]+:\d+", lambda found: here[found[0]], source))
-    return folder
+        (directory / name).write_text(re.sub(r"[\d.]+:\d+", lambda found: here[found[0]], source))
+    return directory
 
 
 @pytest.fixture(scope="module")
-def start(folder):
+def start(directory):
     """Starts a program of the page."""
 
     def program(name, *arguments):
         return subprocess.Popen(
             [PYTHON, name, *arguments],
-            cwd=folder,
+            cwd=directory,
             env={"PYTHONPATH": SOURCES},
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -68,7 +68,7 @@ def output(start):
     def run(name):
         process = start(name)
         try:
-            printed, complaints = process.communicate(timeout=PATIENCE_S)
+            printed, complaints = process.communicate(timeout=TIMEOUT_S)
         finally:
             process.kill()
         assert process.returncode == 0, complaints
@@ -86,7 +86,7 @@ def _cluster(start):
         for node in nodes:
             node.send_signal(signal.SIGTERM)
         for node in nodes:
-            _, log = node.communicate(timeout=PATIENCE_S)
+            _, log = node.communicate(timeout=TIMEOUT_S)
             assert node.returncode == 0, log
     finally:
         for node in nodes:
@@ -107,13 +107,13 @@ def test_a_program_prints_what_the_page_says(output, name):
 
 
 @pytest.mark.usefixtures("_cluster")
-def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_replaced(output, start, folder):
+def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_replaced(output, start, directory):
     for name in ("use.py", "script.py"):
         assert output(name) == FILES[name][1]
     (fourth,) = free_addresses(1)
-    source = (folder / "node.py").read_text()
+    source = (directory / "node.py").read_text()
     first, second, _ = re.findall(r"[\d.]+:\d+", source)
-    (folder / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
+    (directory / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
     (block,) = run_by(__file__, "docs/library.md")
     lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
     with start("fourth.py", "d") as node:
@@ -154,16 +154,16 @@ def test_the_readme_and_the_example_show_the_same_counter():
     assert (ROOT / "examples" / "counter.py").read_text().partition("\n\n")[2] == counter
 
 
-def test_the_programs_have_no_type_error(folder):
+def test_the_programs_have_no_type_error(directory):
     command = [sys.executable, "-m", "mypy", "--strict", "--python-executable", PYTHON, *FILES]
     environment = {**os.environ, "MYPYPATH": SOURCES}
-    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.skipif(not INSTALLED, reason="`make wheel` does this, where Pyright is installed beside the package")
-def test_the_programs_have_no_error_for_pyright(folder):
-    (folder / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict"}')
+def test_the_programs_have_no_error_for_pyright(directory):
+    (directory / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict"}')
     command = [Path(PYTHON).with_name("pyright"), "--pythonpath", PYTHON]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -23,7 +23,7 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 ROOT = Path(__file__).resolve().parents[2]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
-PATIENCE_S = 90
+TIMEOUT_S = 90
 MOST_ATTEMPTS = 5
 
 
@@ -39,10 +39,10 @@ def example(name):
 class WordsNode:
     """``examples/words.py`` with the original's flags."""
 
-    def __init__(self, raft_id, address, folder, *more):
+    def __init__(self, raft_id, address, directory, *more):
         self.id, self.address = raft_id, address
-        (folder / raft_id).mkdir()
-        self.flags = [f"--raft_id={raft_id}", f"--address={address}", "--raft_data_dir", folder, *more]
+        (directory / raft_id).mkdir()
+        self.flags = [f"--raft_id={raft_id}", f"--address={address}", "--raft_data_dir", directory, *more]
         self.channel = grpc.insecure_channel(address)
         self.start()
 
@@ -51,10 +51,10 @@ class WordsNode:
 
     def words(self):
         """Asks again while nobody leads."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
-                return ExampleStub(self.channel).GetWords(GetWordsRequest(), timeout=PATIENCE_S, wait_for_ready=True)
+                return ExampleStub(self.channel).GetWords(GetWordsRequest(), timeout=TIMEOUT_S, wait_for_ready=True)
             except grpc.RpcError:
                 if time.monotonic() > deadline:
                     raise
@@ -62,19 +62,19 @@ class WordsNode:
 
     def until_healthy(self, service):
         watch = HealthStub(self.channel).Watch(
-            HealthCheckRequest(service=service), wait_for_ready=True, timeout=PATIENCE_S
+            HealthCheckRequest(service=service), wait_for_ready=True, timeout=TIMEOUT_S
         )
         next(answer for answer in watch if answer.status == HealthCheckResponse.SERVING)
         watch.cancel()
 
     def health(self, service):
         try:
-            return HealthStub(self.channel).Check(HealthCheckRequest(service=service), timeout=PATIENCE_S).status
+            return HealthStub(self.channel).Check(HealthCheckRequest(service=service), timeout=TIMEOUT_S).status
         except grpc.RpcError:
             return HealthCheckResponse.UNKNOWN
 
     def term(self):
-        return int(RaftAdminStub(self.channel).Stats(StatsRequest(), timeout=PATIENCE_S).stats["term"])
+        return int(RaftAdminStub(self.channel).Stats(StatsRequest(), timeout=TIMEOUT_S).stats["term"])
 
     def kill(self):
         self.process.kill()

@@ -9,7 +9,7 @@ from num2words import num2words
 
 pytestmark = pytest.mark.integration
 
-PATIENCE_S = 90
+TIMEOUT_S = 90
 MOST_ATTEMPTS = 5
 WORDS = 600
 REPORT = re.compile(r"([\d,]+) words in [\d.]+ s: [\d,]+/s, p50 [\d.]+ ms, p99 [\d.]+ ms, \d+ retries\n")
@@ -27,16 +27,16 @@ def best(count):
 
 def leader_of(nodes):
     """Asks until there is one: elections come when a machine is busy."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         for node in nodes:
             if node.health("Example") == HealthCheckResponse.SERVING:
                 return node
         time.sleep(0.05)
-    raise AssertionError(f"no leader within {PATIENCE_S} s")
+    raise AssertionError(f"no leader within {TIMEOUT_S} s")
 
 
-def until_under_way(node, words):
+def until_in_flight(node, words):
     """Each read waits for a quorum, so this asks no more often than the cluster can answer."""
     first = node.words().read_at_index
     while node.words().read_at_index < first + words:
@@ -44,7 +44,7 @@ def until_under_way(node, words):
 
 
 def finished(hammer, count):
-    out, err = hammer.communicate(timeout=PATIENCE_S)
+    out, err = hammer.communicate(timeout=TIMEOUT_S)
     assert (hammer.returncode, err) == (0, "")
     assert REPORT.match(out)[1] == f"{count:,}"
     return out.splitlines()[-1]
@@ -55,9 +55,9 @@ def while_it_hammers(start, act, count):
     for _ in range(MOST_ATTEMPTS):
         hammer = start()
         act()
-        was_under_way = hammer.poll() is None
+        was_in_flight = hammer.poll() is None
         said = finished(hammer, count)
-        if was_under_way:
+        if was_in_flight:
             return said
     raise AssertionError(f"{MOST_ATTEMPTS} hammers were faster than what was to happen meanwhile")
 
@@ -72,7 +72,7 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
     before = leader_of(words_nodes).term()
 
     def transfer_leadership():
-        until_under_way(leader_of(words_nodes), 20)
+        until_in_flight(leader_of(words_nodes), 20)
         raftadmin("--leader", everybody, "leadership_transfer")
 
     said = while_it_hammers(lambda: start_hammer(everybody, "--count", str(WORDS)), transfer_leadership, WORDS)
@@ -84,7 +84,7 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
         assert list(answer.best_words) == list(answers[0].best_words)
         assert set(answer.best_words) <= set(best(WORDS))
     assert leader_of(words_nodes).term() > before
-    assert {folder.name for folder in tmp_path.iterdir()} == {"nodeA", "nodeB", "nodeC"}
+    assert {directory.name for directory in tmp_path.iterdir()} == {"nodeA", "nodeB", "nodeC"}
 
     killed = []
 
@@ -92,7 +92,7 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
         for node in killed:
             node.start()
         leader = leader_of(words_nodes)
-        until_under_way(leader, 20)
+        until_in_flight(leader, 20)
         leader.kill()
         killed[:] = [leader]
 
@@ -101,6 +101,6 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
 
 def test_a_hammer_without_a_name_to_go_to_says_so(start_hammer):
     hammer = start_hammer("multi:///localhost")
-    out, err = hammer.communicate(timeout=PATIENCE_S)
+    out, err = hammer.communicate(timeout=TIMEOUT_S)
     assert (hammer.returncode, out) == (1, "")
     assert "'localhost' is not of the form host:port" in err

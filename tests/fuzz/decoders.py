@@ -202,8 +202,8 @@ def _stable_seed(state: HardState) -> bytes:
 
 
 def _backup(data: bytes) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "x"
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory) / "x"
         path.write_bytes(data)
         read_header(path)
         assert b"".join(read_state(path)) == data.partition(b"\n")[2][:-_SHA256]
@@ -617,14 +617,14 @@ _ORDER_RESPONSES = (
 
 
 def _recording(load: Callable[[Path], bytes], *names: str) -> Callable[[bytes], None]:
-    """``load`` gives the commands in a folder, whose files have the parts of the data between zero bytes."""
+    """``load`` gives the commands in a directory, whose files have the parts of the data between zero bytes."""
 
     def run(data: bytes) -> None:
-        with tempfile.TemporaryDirectory() as folder:
+        with tempfile.TemporaryDirectory() as directory:
             for name, content in zip(names, data.split(b"\0", len(names) - 1), strict=False):
-                (Path(folder) / name).write_bytes(content)
+                (Path(directory) / name).write_bytes(content)
             with warnings.catch_warnings(action="ignore", category=UserWarning):  # of columns that are not known
-                some = load(Path(folder))[: 100 * layout.COMMAND.size]
+                some = load(Path(directory))[: 100 * layout.COMMAND.size]
         batch = layout.BATCH_HEADER.pack(1, 1, 0, len(some) // layout.COMMAND.size) + some
         _read_answer(_engine().execute(batch, 3))
 
@@ -636,10 +636,10 @@ def _recorded_commands(recording) -> bytes:
     return recording.workload.commands
 
 
-_flash = _recording(lambda folder: _recorded_commands(load_flash(folder / "x")), "x")
-_lobster = _recording(lambda folder: _recorded_commands(load_lobster(folder)), "commands", "trades", "book")
-_lobster_files = _recording(lambda folder: _recorded_commands(load_lobster(folder)), "message", "orderbook")
-_order_file = _recording(lambda folder: load_orders(folder / "x")[0].commands, "x")
+_flash = _recording(lambda directory: _recorded_commands(load_flash(directory / "x")), "x")
+_lobster = _recording(lambda directory: _recorded_commands(load_lobster(directory)), "commands", "trades", "book")
+_lobster_files = _recording(lambda directory: _recorded_commands(load_lobster(directory)), "message", "orderbook")
+_order_file = _recording(lambda directory: load_orders(directory / "x")[0].commands, "x")
 _ORDER_FILE = (
     b'Orders\naction;cl_ord_id;side;price;quantity;account;note\nnew;A-1;buy;10,25;1e1;7;"a;b"\nreplace;A-1;;11;;;\n'
     b"reduce;A-1;;;0.5;;\nnew;2;sell;;3;7;\ncancel;A-1;;;;;\n"

@@ -26,7 +26,7 @@ from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.admission.connection_limit import allow_files
 from matchengine.replication.auth.contexts import client_context
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS
 from matchengine.replication.transport.bundles import MAX_MESSAGES
@@ -85,7 +85,7 @@ async def connection(
     target: Target, *, is_secure: bool = False
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     host, _, port = target.address.rpartition(":")
-    context = client_context(TlsFolder(target.tls)) if is_secure else None
+    context = client_context(TlsDirectory(target.tls)) if is_secure else None
     if context:
         context.set_alpn_protocols(["h2"])
     async with asyncio.timeout(1):  # the node may take no connections for a while
@@ -235,7 +235,7 @@ def channel(target: Target) -> grpc.aio.Channel:
     options = [("grpc.use_local_subchannel_pool", 1)]
     if not target.tls:
         return grpc.aio.insecure_channel(target.address, options)
-    own = TlsFolder(target.tls).current
+    own = TlsDirectory(target.tls).current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
     return grpc.aio.secure_channel(target.address, credentials, [*options, ("grpc.ssl_target_name_override", ANY_NODE)])
 
@@ -243,7 +243,7 @@ def channel(target: Target) -> grpc.aio.Channel:
 async def calls(
     target: Target, call: Callable[[grpc.aio.Channel], Awaitable[object]], at_once: int = 64
 ) -> AsyncIterator[None]:
-    """``at_once`` calls under way, all the time."""
+    """``at_once`` calls in flight, all the time."""
     async with channel(target) as opened:
 
         async def attempt() -> None:

@@ -37,16 +37,16 @@ LINE = "{:34} {:>6} {:>6} {:>7} {:>7} {:>6} {:>7} {:>8} {:>10}"
 TITLES = ("attack (times in ms)", "orders", "p50", "p99", "before", "ratio", "worst", "newcomer", "MiB")
 
 
-def certificates(folder: Path) -> dict[str, str]:
-    authority = found_authority(folder, 30)
+def certificates(directory: Path) -> dict[str, str]:
+    authority = found_authority(directory, 30)
     return {name: str(authority.issue(Identity(role, name), (), 30)) for name, role in ROLES.items()}
 
 
 @contextmanager
 def running_node(tls: dict[str, str], engine: str) -> Iterator[Target]:
     address, order_entry = free_addresses(2)
-    with tempfile.TemporaryDirectory() as folder, open(f"{folder}/log", "w") as errors:
-        options = ("--address", address, "--data-dir", f"{folder}/a", "--tls", tls["a"])
+    with tempfile.TemporaryDirectory() as directory, open(f"{directory}/log", "w") as errors:
+        options = ("--address", address, "--data-dir", f"{directory}/a", "--tls", tls["a"])
         node = subprocess.Popen([*COMMAND, *options, "--order-entry", order_entry, "--engine", engine], stderr=errors)
         try:
             yield Target(address, node.pid, tls["attacker"], order_entry=order_entry)
@@ -116,8 +116,8 @@ def main() -> None:
     unknown = set(arguments.attacks) - set(ATTACKS)
     if unknown:
         parser.error(f"there is no attack {unknown.pop()!r}")
-    with tempfile.TemporaryDirectory() as folder:
-        tls = dict.fromkeys(ROLES, "") if arguments.plain else certificates(Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        tls = dict.fromkeys(ROLES, "") if arguments.plain else certificates(Path(directory))
         print(LINE.format(*TITLES))
         for name in arguments.attacks or ATTACKS:
             with running_node(tls, arguments.engine) as target:

@@ -34,12 +34,12 @@ class Observation(msgspec.Struct):
 
 def memory_mib(process_id: int) -> int:
     """The most that a process has had in memory, and the same for its children: an engine may have a process."""
-    folder = Path(f"/proc/{process_id}")
+    directory = Path(f"/proc/{process_id}")
     children = []
-    for thread in folder.glob("task/*"):
+    for thread in directory.glob("task/*"):
         with suppress(OSError):  # the thread has ended
             children += (thread / "children").read_text().split()
-    own = int(re.search(r"^VmHWM:\s+(\d+) kB", (folder / "status").read_text(), re.MULTILINE)[1]) // 1024
+    own = int(re.search(r"^VmHWM:\s+(\d+) kB", (directory / "status").read_text(), re.MULTILINE)[1]) // 1024
     return own + sum(memory_mib(int(child)) for child in children)
 
 

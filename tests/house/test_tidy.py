@@ -38,9 +38,9 @@ def tracked_files() -> list[Path]:
     return [path for path in paths if path.is_file()]
 
 
-def sources(*folders: str) -> list[Path]:
-    """Python files that people write, in these folders."""
-    found = (path for folder in folders for path in sorted((ROOT / folder).rglob("*.py")))
+def sources(*directories: str) -> list[Path]:
+    """Python files that people write, in these directories."""
+    found = (path for directory in directories for path in sorted((ROOT / directory).rglob("*.py")))
     return [path for path in found if not path.name.endswith(GENERATED)]
 
 
@@ -65,10 +65,10 @@ def name_of(path: Path, function: Function) -> str:
     return f"{path.relative_to(ROOT)}:{function.name}"
 
 
-def lengths(*folders: str) -> dict[str, int]:
+def lengths(*directories: str) -> dict[str, int]:
     """Length by name; of functions of one name in one file, the longest."""
     found: dict[str, int] = {}
-    for path in sources(*folders):
+    for path in sources(*directories):
         for function in functions(path):
             name = name_of(path, function)
             found[name] = max(found.get(name, 0), length(function))

@@ -52,14 +52,16 @@ def try_package(package: Path) -> str:
     # Compiling takes minutes, so the kernel of the source archive stays plain.  Nothing of this checkout is imported.
     # Python compiles what is used when it is first used.
     environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
-    with tempfile.TemporaryDirectory(prefix="matchengine-package-") as folder:
+    with tempfile.TemporaryDirectory(prefix="matchengine-package-") as directory:
 
         def run(*command: str | Path) -> str:
-            done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True)
+            done = subprocess.run(
+                command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=True
+            )
             return done.stdout
 
         run(python_of(package), "-m", "venv", "--without-pip", "venv")
-        commands = Path(folder, "venv", "bin")
+        commands = Path(directory, "venv", "bin")
         pip = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", commands / "python")
         run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", package.resolve())
         version = run(commands / "matchengine", "--version").strip()
@@ -68,7 +70,7 @@ def try_package(package: Path) -> str:
         run(commands / "python", "-c", PROGRAM)
         if package.name.endswith("-any.whl"):
             run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pipx")
-            environment |= {"PIPX_HOME": f"{folder}/pipx", "PIP_CONSTRAINT": str(ROOT / "constraints.txt")}
+            environment |= {"PIPX_HOME": f"{directory}/pipx", "PIP_CONSTRAINT": str(ROOT / "constraints.txt")}
             pipx = (commands / "pipx", "run", "--pip-args=--no-compile", "--spec", f"{package.resolve()}[web]")
             assert run(*pipx, "matchengine", "--version").strip() == version
         if python_of(package) == f"python{sys.version_info.major}.{sys.version_info.minor}":

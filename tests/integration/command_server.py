@@ -1,6 +1,6 @@
 """Runs commands for the shell of a page, each in a fork of this process, which has imported the program already.
 
-A request is a list of words with a NUL behind each: their number, the files for the output, the folder, variables,
+A request is a list of words with a NUL behind each: their number, the files for the output, the directory, variables,
 ``--`` and the command.  The answer is the exit code in a line.
 """
 
@@ -20,9 +20,9 @@ def read_word() -> str:
     return os.fsdecode(found)
 
 
-def run(out: str, err: str, folder: str, *words: str) -> int:
-    """Run a command with the files, the folder and the variables of the shell."""
-    os.chdir(folder)
+def run(out: str, err: str, directory: str, *words: str) -> int:
+    """Run a command with the files, the directory and the variables of the shell."""
+    os.chdir(directory)
     variables, command = words[: words.index("--")], words[words.index("--") + 1 :]
     os.environ.update(variable.split("=", 1) for variable in variables)
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)

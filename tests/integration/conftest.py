@@ -22,7 +22,7 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 SOURCES = Path(__file__).resolve().parents[2] / "src"
 COMMAND = [sys.executable, "-m", "matchengine.cli.main"]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
-PATIENCE_S = 120
+TIMEOUT_S = 120
 #: The last commit without feature levels, the last one with library level 1, and the last ones with machine levels 0 to
 #: 6.
 OLD = "2d6f9aa912c35c814527625b097a97467e63c33f"
@@ -46,22 +46,22 @@ def run_process(*arguments):
 
 def until(check, what):
     """Poll ``check`` until it gives something, or fail."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         found = check()
         if found:
             return found
         time.sleep(0.05)
-    raise AssertionError(f"not within {PATIENCE_S} s: {what}")
+    raise AssertionError(f"not within {TIMEOUT_S} s: {what}")
 
 
 class RunningNode:
     """``matchengine node`` on a free port."""
 
-    def __init__(self, folder, node_id, address, *more):
-        self.id, self.address, self.folder = node_id, address, folder
-        self.log = folder / f"{node_id}.err"
-        arguments = ["node", "--id", node_id, "--address", address, "--data-dir", str(folder / node_id), *more]
+    def __init__(self, directory, node_id, address, *more):
+        self.id, self.address, self.directory = node_id, address, directory
+        self.log = directory / f"{node_id}.err"
+        arguments = ["node", "--id", node_id, "--address", address, "--data-dir", str(directory / node_id), *more]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen([*COMMAND, *arguments], env=ENVIRONMENT, stderr=log)
 
@@ -81,7 +81,7 @@ class RunningNode:
         return self.ended()
 
     def ended(self):
-        return self.process.wait(PATIENCE_S)
+        return self.process.wait(TIMEOUT_S)
 
 
 @pytest.fixture
@@ -102,13 +102,13 @@ def start_node(tmp_path):
 
 @pytest.fixture
 def run_blocks(tmp_path):
-    """Runs blocks of a page to their end, in a new folder.  What they start ends with the test."""
+    """Runs blocks of a page to their end, in a new directory.  What they start ends with the test."""
     running = []
 
     def start(blocks, addresses=None, last=""):
-        folder = tmp_path / f"{Path(blocks[0].page).stem}-{blocks[0].line}"
-        folder.mkdir()
-        running.append(PageSession(blocks, folder, addresses or {}, last))
+        directory = tmp_path / f"{Path(blocks[0].page).stem}-{blocks[0].line}"
+        directory.mkdir()
+        running.append(PageSession(blocks, directory, addresses or {}, last))
         running[-1].check()
         return running[-1]
 

@@ -16,13 +16,13 @@ from matchengine.venue.client.exchange import ExchangeClient
 class FixGateway(ChildProcess):
     """``matchengine fix`` for ALICE with account 1 and BOB with account 2."""
 
-    def __init__(self, cluster, folder, name="gateway", options=()):
+    def __init__(self, cluster, directory, name="gateway", options=()):
         (self.address,) = free_addresses(1)
         self.clients = []
         command = [sys.executable, "-m", "matchengine.cli.main", "fix", "--session", "ALICE=1", "--session", "BOB=2"]
         command += ["--listen", self.address, "--until-eof", *options]
         command += ["--addresses", ",".join(cluster.addresses)]
-        super().__init__(name, command, folder / f"{name}.log")
+        super().__init__(name, command, directory / f"{name}.log")
 
     async def client(self, name, *fields):
         """A client that has logged on, as soon as there is a gateway."""

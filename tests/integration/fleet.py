@@ -12,10 +12,10 @@ from matchengine.cluster.processes import NodeProcess
 
 
 class VersionedNode(NodeProcess):
-    """``matchengine node`` out of the folder of sources that ``program`` names at its next start."""
+    """``matchengine node`` out of the directory of sources that ``program`` names at its next start."""
 
-    def __init__(self, node_id, address, folder, program, *more):
-        super().__init__(node_id, address, folder, bootstrap=False)
+    def __init__(self, node_id, address, directory, program, *more):
+        super().__init__(node_id, address, directory, bootstrap=False)
         #: Options that every version has.
         self._options = [
             "--id",
@@ -23,7 +23,7 @@ class VersionedNode(NodeProcess):
             "--address",
             address,
             "--data-dir",
-            str(folder / node_id),
+            str(directory / node_id),
             "--until-eof",
             *more,
         ]
@@ -49,11 +49,13 @@ class VersionedNode(NodeProcess):
 class Fleet(LocalCluster):
     """A cluster whose nodes all begin with ``program``; the first founds it."""
 
-    def __init__(self, size, folder, program):
-        super().__init__(size, folder)
-        self.folder = folder
+    def __init__(self, size, directory, program):
+        super().__init__(size, directory)
+        self.directory = directory
         self.nodes = [
-            VersionedNode(node.id, node.address, folder, program, *(["--bootstrap"] if node is self.nodes[0] else []))
+            VersionedNode(
+                node.id, node.address, directory, program, *(["--bootstrap"] if node is self.nodes[0] else [])
+            )
             for node in self.nodes
         ]
 

@@ -3,9 +3,9 @@
 
 ((BASHPID == 1)) || { echo "this must be the first process of a sandbox" >&2; exit 1; }
 mount -t tmpfs none /run
-for folder in /etc /usr/local /var; do
-    mkdir -p "/run/upper$folder" "/run/overlay$folder"
-    mount -t overlay -o "lowerdir=$folder,upperdir=/run/upper$folder,workdir=/run/overlay$folder" none "$folder"
+for directory in /etc /usr/local /var; do
+    mkdir -p "/run/upper$directory" "/run/overlay$directory"
+    mount -t overlay -o "lowerdir=$directory,upperdir=/run/upper$directory,workdir=/run/overlay$directory" none "$directory"
 done
 PATH="/usr/local/bin:/usr/sbin:$PATH"
 # pip needs the network of this machine, and the nodes get another one.

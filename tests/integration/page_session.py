@@ -18,34 +18,34 @@ FIRST = "127.0.0.1:50051"
 
 
 class PageSession:
-    """Blocks as one script in ``folder``.  What they start runs until ``end``.
+    """Blocks as one script in ``directory``.  What they start runs until ``end``.
 
     ``addresses`` has the real ones of those that a cluster has already; others get a free port.  ``last`` has lines
     behind the blocks.
     """
 
-    def __init__(self, blocks: list[Block], folder: Path, addresses: dict[str, str], last: str) -> None:
+    def __init__(self, blocks: list[Block], directory: Path, addresses: dict[str, str], last: str) -> None:
         self.last = last
         self.blocks = blocks
-        self.folder = folder
+        self.directory = directory
         shown = {FIRST, *ADDRESS.findall("".join(block.text for block in self.blocks))} - addresses.keys()
         self.addresses = {**addresses, **dict(zip(sorted(shown), free_addresses(len(shown)), strict=True))}
         self.fix_address, web_address = free_addresses(2)
         for target in (ROOT / "ops", ROOT / "examples", ROOT / "tests"):
-            (folder / target.name).symlink_to(target)
-        (folder / ".venv").symlink_to(sys.prefix)
-        program = folder / "matchengine"
+            (directory / target.name).symlink_to(target)
+        (directory / ".venv").symlink_to(sys.prefix)
+        program = directory / "matchengine"
         program.write_text(f'#!/bin/sh\nexec {sys.executable} -m matchengine.cli.main "$@"\n')
         program.chmod(0o755)
         self.shell = subprocess.Popen(
             ["bash", "-c", self.script()],
-            cwd=folder,
+            cwd=directory,
             env={
                 **os.environ,
                 "PYTHONPATH": f"{ROOT / 'src'}:{ROOT / 'examples'}",
                 "PYTHONUNBUFFERED": "1",
                 "PATH": os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"])),
-                "HOME": str(folder),
+                "HOME": str(directory),
                 "MATCHENGINE_ADDRESSES": self.addresses[FIRST],
                 "program": str(program),
                 "python": sys.executable,
@@ -64,7 +64,7 @@ class PageSession:
         for number, block in enumerate(self.blocks):
             text = self.with_real_addresses(block.text)
             if block.language == "python":
-                (self.folder / f"{number}.py").write_text(text)
+                (self.directory / f"{number}.py").write_text(text)
                 text = f"in_a_terminal . {sys.executable} {number}.py\n"
             parts.append(f"{{\n{text}}} </dev/null >>{number}.out 2>>{number}.err\necho {number}\n")
         return "".join([*parts, self.with_real_addresses(self.last), "read -r || true\n"])
@@ -74,14 +74,14 @@ class PageSession:
 
     def printed(self, place: int) -> str:
         """What the block at this place of the list has printed."""
-        return (self.folder / f"{place % len(self.blocks)}.out").read_text()
+        return (self.directory / f"{place % len(self.blocks)}.out").read_text()
 
     def check(self) -> None:
         """Wait for the end of each block, and compare what it has printed."""
         for number, block in enumerate(self.blocks):
             done = self.shell.stdout.readline()
             printed = self.printed(number)
-            errors = (self.folder / f"{number}.err").read_text()
+            errors = (self.directory / f"{number}.err").read_text()
             assert done, f"{block.page}:{block.line} has failed:\n{printed}\n{errors}"
             for shown, real in self.addresses.items():
                 printed = printed.replace(real, shown)

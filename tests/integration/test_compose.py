@@ -52,12 +52,12 @@ def run(tmp_path):
 
     with (tmp_path / "log").open("ab") as log, ExitStack() as running:
 
-        def start(command, folder="certs", **environment):
+        def start(command, directory="certs", **environment):
             words = [local(word) for word in command]
             arguments = ["sh", "-ec", *words] if len(words) == 1 else [str(program), *words]
             process = subprocess.Popen(
                 arguments,
-                cwd=tmp_path / folder,
+                cwd=tmp_path / directory,
                 env={**ENVIRONMENT, "PATH": f"{program.parent}:{os.environ['PATH']}", **environment},
                 stderr=log,
             )
@@ -119,7 +119,7 @@ def test_the_services_come_up_and_there_is_a_market(run):
     assert until(lambda: markets_at(run.local("0.0.0.0:8080")), "the gateway knows the instruments") == ["ACME"]
     _, status, make_key = shown_commands()
     assert run(status.partition(" exec node1 matchengine ")[2].split()).wait() == 0
-    assert run(make_key.partition(" exec web matchengine ")[2].split(), folder="data").wait() == 0
+    assert run(make_key.partition(" exec web matchengine ")[2].split(), directory="data").wait() == 0
     (key,) = read_keys(Path(run.local(found["web"][-1])))
     assert key.account == 7
 

@@ -6,7 +6,7 @@ import signal
 import socket
 
 import pytest
-from tests.integration.conftest import ENVIRONMENT, PATIENCE_S, until
+from tests.integration.conftest import ENVIRONMENT, TIMEOUT_S, until
 
 pytestmark = pytest.mark.integration
 
@@ -17,7 +17,7 @@ def manager(tmp_path, monkeypatch):
     path = tmp_path / "notify"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
         listening.bind(str(path))
-        listening.settimeout(PATIENCE_S)
+        listening.settimeout(TIMEOUT_S)
         monkeypatch.setitem(ENVIRONMENT, "NOTIFY_SOCKET", str(path))
         yield listening
 

@@ -10,7 +10,7 @@ from subprocess import PIPE
 
 import grpc
 import pytest
-from tests.integration.conftest import COMMAND, ENVIRONMENT, PATIENCE_S
+from tests.integration.conftest import COMMAND, ENVIRONMENT, TIMEOUT_S
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.v1.machine_pb2 import SESSION_STATUS_ENDED_BY_OPERATOR, KeepAliveRequest, OpenSessionRequest
@@ -108,7 +108,7 @@ def test_book_trades_and_orders_are_followed_until_the_reader_has_gone(start_nod
         assert orders.stdout.readline() == f"{first}  closed, leaves 0, cum 10  canceled\n"
         for following in (book, queues, trades, orders):
             following.send_signal(signal.SIGINT)
-            assert following.wait(PATIENCE_S) == 130
+            assert following.wait(TIMEOUT_S) == 130
     assert matchengine("orders", "--once", *here).out == ""
 
 
@@ -146,7 +146,7 @@ def test_orders_of_every_kind_on_the_command_line(start_node, matchengine):
     refused = matchengine("submit", "ACME", "buy", "1", "10.20", "--post-only", *here)
     assert (refused.code, "POST_ONLY_WOULD_TRADE" in refused.out) == (1, True)
     # Nothing else happens, and yet the order ends.
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while "order 1 " in (orders := matchengine("orders", "--once", *here).out):
         assert time.monotonic() < deadline, orders
     assert [line.split()[1] for line in orders.splitlines()] == ["2", "3"]
@@ -262,7 +262,7 @@ def test_a_directory_has_one_owner_and_one_id(start_node):
     assert second.ended() == 1
     assert "nodeA" in second.log.read_text()
     node.stop()
-    (node.folder / "nodeA").rename(node.folder / "nodeB")
+    (node.directory / "nodeA").rename(node.directory / "nodeB")
     other = start_node("nodeB")
     assert other.ended() == 1
     assert "nodeA" in other.log.read_text()
@@ -293,7 +293,7 @@ def test_the_survivor_of_a_lost_quorum_goes_on_with_the_members_in_peers_json(st
     assert matchengine("instrument", "add", "ACME", "--addresses", first.address).code == 0
     for node in (first, second):
         node.stop(signal.SIGKILL)
-    peers = first.folder / "nodeA" / "peers.json"
+    peers = first.directory / "nodeA" / "peers.json"
 
     peers.write_text('[{"id": "nodeA", "addres": "127.0.0.1:1"}]')
     refused = start_node("nodeA", address=first.address)

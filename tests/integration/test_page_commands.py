@@ -31,14 +31,14 @@ def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks,
         run_blocks([close.changed({"4711": str(number)})], {FIRST: node.address})
         assert matchengine(*listed).out == ""
     node.stop()
-    folder = {"data/nodeA": str(tmp_path / "nodeA")}
-    run_blocks([show_log.changed({**folder, "1000": "1"}), start_again.changed(folder)], {FIRST: node.address})
+    directory = {"data/nodeA": str(tmp_path / "nodeA")}
+    run_blocks([show_log.changed({**directory, "1000": "1"}), start_again.changed(directory)], {FIRST: node.address})
 
 
 def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine):
     session = run_blocks(run_by(__file__, "docs/engines.md"))
     assert matchengine("instrument", "add", "ACME", "--addresses", session.addresses[FIRST]).code == 0
-    assert "hashicorp" in (session.folder / "data" / "nodeA" / "node.json").read_text()
+    assert "hashicorp" in (session.directory / "data" / "nodeA" / "node.json").read_text()
 
 
 def test_certificates_are_converted_for_java(run_blocks):
@@ -46,7 +46,7 @@ def test_certificates_are_converted_for_java(run_blocks):
         skip_unless_required("MATCHENGINE_REQUIRE_JAVA", "keytool or openssl is not installed")
     (make,) = [block for block in blocks_of(ROOT / "docs" / "fix.md") if "cert ca" in block.text]
     session = run_blocks([make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/fix.md")])
-    assert {path.name for path in session.folder.glob("*.p12")} == {"alice.p12", "ca.p12"}
+    assert {path.name for path in session.directory.glob("*.p12")} == {"alice.p12", "ca.p12"}
 
 
 @pytest.mark.long

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 import pytest
 from prometheus_tools import ROOT, prometheus_tool
-from tests.integration.conftest import PATIENCE_S, until
+from tests.integration.conftest import TIMEOUT_S, until
 
 from matchengine.cluster.processes import free_addresses
 
@@ -45,19 +45,19 @@ class Prometheus:
 
 
 @contextmanager
-def prometheus(folder, targets):
+def prometheus(directory, targets):
     """A server that reads ``targets`` each second, and fires alerts without the usual delay."""
     program, (address,) = prometheus_tool("prometheus"), free_addresses(1)
     rules = re.sub(r"for: \w+", "for: 2s", (ROOT / "ops" / "alerts.yml").read_text())
-    (folder / "alerts.yml").write_text(rules)
+    (directory / "alerts.yml").write_text(rules)
     settings = {
         "global": {"scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s"},
         "rule_files": ["alerts.yml"],
         "scrape_configs": [{"job_name": "matchengine", "static_configs": [{"targets": targets}]}],
     }
-    (folder / "prometheus.yml").write_text(json.dumps(settings))
-    options = [f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb"]
-    with (folder / "prometheus.log").open("wb") as log:
+    (directory / "prometheus.yml").write_text(json.dumps(settings))
+    options = [f"--config.file={directory}/prometheus.yml", f"--storage.tsdb.path={directory}/tsdb"]
+    with (directory / "prometheus.log").open("wb") as log:
         server = subprocess.Popen([program, *options, f"--web.listen-address={address}"], stderr=log)
     try:
         yield Prometheus(address)
@@ -83,7 +83,7 @@ def test_the_alert_for_a_killed_leader_fires_and_ends(tmp_path, start_node, matc
 
         nodes[0].stop(signal.SIGKILL)
         expected = {("MatchengineNodeDown", ports[0]), ("MatchengineNoReserve", "")}
-        until(lambda: server.firing() >= expected, f"the alerts fire within {PATIENCE_S} s")
+        until(lambda: server.firing() >= expected, f"the alerts fire within {TIMEOUT_S} s")
         until(lambda: sum(server.values("matchengine_is_leader").values()) == 1, "another node leads")
 
         start_node("nodeA", "--metrics", ports[0], address=nodes[0].address)

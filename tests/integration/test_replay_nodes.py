@@ -84,17 +84,17 @@ def test_a_real_morning_on_the_other_engine_and_on_both(morning, go_programs, ma
 
 @pytest.fixture
 def morning(shared_data, tmp_path):
-    """The first messages of the real day, in a folder of their own."""
+    """The first messages of the real day, in a directory of their own."""
 
     def write(messages):
-        folder = tmp_path / "GOOG_morning"
-        folder.mkdir()
+        directory = tmp_path / "GOOG_morning"
+        directory.mkdir()
         for name in ("commands", "trades", "book"):
             packed = (shared_data / "lobster" / "GOOG_L10" / f"{name}.csv.xz").read_bytes()
             header, *rows = lzma.decompress(packed).decode().splitlines(keepends=True)
             kept = [row for row in rows if int(row.partition(",")[0]) <= messages]
-            (folder / f"{name}.csv").write_text("".join([header, *kept]))
-        return folder
+            (directory / f"{name}.csv").write_text("".join([header, *kept]))
+        return directory
 
     return write
 
@@ -111,10 +111,10 @@ def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process)
 
 
 def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
-    folder = morning(3_000)
-    trades = (folder / "trades.csv").read_text().splitlines(keepends=True)
-    (folder / "trades.csv").write_text("".join(trades[:-1]))
-    done = matchengine_process("replay", folder, "--format", "lobster", "--nodes", 1, "--json")
+    directory = morning(3_000)
+    trades = (directory / "trades.csv").read_text().splitlines(keepends=True)
+    (directory / "trades.csv").write_text("".join(trades[:-1]))
+    done = matchengine_process("replay", directory, "--format", "lobster", "--nodes", 1, "--json")
     assert done.code == 1
     assert (done.last["trade_differences"], done.last["book_differences"]) == (1, 0)
 
@@ -166,12 +166,12 @@ def test_a_demonstration_that_is_killed_takes_its_nodes_along(tmp_path):
         time.sleep(0.05)
 
 
-def processes_that_name(folder):
-    """Ids of the node processes whose command line names ``folder``."""
+def processes_that_name(directory):
+    """Ids of the node processes whose command line names ``directory``."""
     found = []
     for entry in Path("/proc").iterdir():
         with contextlib.suppress(OSError):
-            if entry.name.isdigit() and f"{folder}/matchengine-" in (entry / "cmdline").read_text():
+            if entry.name.isdigit() and f"{directory}/matchengine-" in (entry / "cmdline").read_text():
                 found.append(entry.name)
     return found
 

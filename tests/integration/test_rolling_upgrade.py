@@ -74,7 +74,7 @@ async def sessions_are_closed_by_name(_cluster, channel):
 
 
 async def commands_share_entries(_cluster, channel):
-    """Before, every command has an index of its own, however many are under way."""
+    """Before, every command has an index of its own, however many are in flight."""
     sessions = SessionsStub(channel)
     session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
     cancel = pb.Command(account=9, cancel=pb.CancelOrder(orig_cl_ord_id=1))
@@ -92,7 +92,7 @@ async def large_commands_are_compressed(cluster, _channel):
         for _ in range(2):
             response = await client.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, PROBES) + cancels)
             assert len(response.packed) == ANSWER_HEADER.size + PROBES * REPORT.size
-    segments = (cluster.folder / (await cluster.leader()).id).rglob("*.log")
+    segments = (cluster.directory / (await cluster.leader()).id).rglob("*.log")
     return not any(cancels in path.read_bytes() for path in segments)
 
 
@@ -421,8 +421,8 @@ async def shut_out(cluster, old_program, before):
     last_words = f"this program executes up to {before}" if before != Levels() else "version 2"
     leader = await cluster.leader()
     addresses = free_addresses(2)
-    asked = VersionedNode("asked", addresses[0], cluster.folder, old_program)
-    silent = VersionedNode("silent", addresses[1], cluster.folder, old_program)
+    asked = VersionedNode("asked", addresses[0], cluster.directory, old_program)
+    silent = VersionedNode("silent", addresses[1], cluster.directory, old_program)
     asked.start()
     try:
         await cluster.until("the older node answers", lambda: cluster._answers(asked))

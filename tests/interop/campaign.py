@@ -76,8 +76,8 @@ def one_round(cluster: WordsCluster, tally: Tally, number: int) -> None:
 def run(kinds: list[str], rounds: int, programs: GoPrograms) -> tuple[bool, Tally]:
     """Whether all rounds held, logs included."""
     tally = Tally()
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = WordsCluster(Path(folder), programs)
+    with tempfile.TemporaryDirectory() as directory:
+        cluster = WordsCluster(Path(directory), programs)
         try:
             cluster.found(kinds)
             for number in range(rounds):

@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from words_cluster import PATIENCE_S, OperationError, WordsCluster
+from words_cluster import TIMEOUT_S, OperationError, WordsCluster
 
 from command_line import run_here
 
@@ -28,14 +28,14 @@ def raftadmins_of_the_day(go_programs):
     return _raftadmins(go_programs["raftadmin-1.2.0"])
 
 
-def _raftadmins(folder):
+def _raftadmins(directory):
     def ours(node, *arguments):
         done = run_here("raftadmin", node.address, *arguments)
         return _said(done.code, done.err)
 
     def theirs(node, *arguments):
-        command = [str(folder / "raftadmin"), node.address, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        command = [str(directory / "raftadmin"), node.address, *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
         return _said(done.returncode, done.stderr)
 
     return {"go": ours, "py": theirs}

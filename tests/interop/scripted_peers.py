@@ -22,7 +22,7 @@ from matchengine.wire.raft_transport_pb2_grpc import (
     add_RaftTransportServicer_to_server,
 )
 
-PATIENCE_S = 20
+TIMEOUT_S = 20
 #: A node with it stands for election only when it is told to.
 PATIENT = Timing("patient", 10, 100, 600_000, 600_000, 600_000, 50)
 #: Nobody listens there.
@@ -56,17 +56,17 @@ class Tally:
 
 async def until(check: Callable[[], object], what: str) -> None:
     """Wait for a condition, which must come true."""
-    for _ in range(PATIENCE_S * 200):
+    for _ in range(TIMEOUT_S * 200):
         if check():
             return
         await asyncio.sleep(0.005)
-    raise AssertionError(f"not within {PATIENCE_S} s: {what}")
+    raise AssertionError(f"not within {TIMEOUT_S} s: {what}")
 
 
 async def refusal(call: Awaitable[object]) -> tuple[grpc.StatusCode, str]:
     """Status and text of a call that must fail."""
     try:
-        answer = await asyncio.wait_for(call, PATIENCE_S)
+        answer = await asyncio.wait_for(call, TIMEOUT_S)
     except grpc.aio.AioRpcError as error:
         return error.code(), error.details() or ""
     raise AssertionError(f"it was answered: {answer}")
@@ -75,11 +75,11 @@ async def refusal(call: Awaitable[object]) -> tuple[grpc.StatusCode, str]:
 class Victim:
     """Our node, and a raw stub for its transport.  As a follower it follows ``boss``, whose log :meth:`lead` keeps."""
 
-    def __init__(self, folder: Path, timing: Timing = PATIENT, *, bootstrap: bool = False) -> None:
+    def __init__(self, directory: Path, timing: Timing = PATIENT, *, bootstrap: bool = False) -> None:
         self.server = Server("a", free_addresses(1)[0])
         self.members = Configuration((Server("a", self.server.address), BOSS, OTHER))
         self.machine = Tally()
-        config = NodeConfig("a", self.server.address, folder / "a", timing=timing, bootstrap=bootstrap)
+        config = NodeConfig("a", self.server.address, directory / "a", timing=timing, bootstrap=bootstrap)
         self.node = RaftNode(config, self.machine)
         self.channel = grpc.aio.insecure_channel(
             self.server.address,
@@ -130,7 +130,7 @@ class Victim:
 
     async def append(self, entries: Sequence[pb.Log], **fields: object) -> None:
         """Entries that must be taken."""
-        answer = await self.stub.AppendEntries(self.request(entries, **fields), timeout=PATIENCE_S)
+        answer = await self.stub.AppendEntries(self.request(entries, **fields), timeout=TIMEOUT_S)
         assert answer.success, answer
 
     def entry(self, data: bytes = b"x", **fields: object) -> pb.Log:
@@ -180,7 +180,7 @@ class ScriptedPeer(RaftTransportServicer):
         self.id = server_id
         self.script: dict[str, Callable[..., Awaitable[object]]] = {}
         self.seen: list[object] = []
-        self.patience: dict[str, float | None] = {}
+        self.timeout: dict[str, float | None] = {}
         self._gate = asyncio.Event()
         self.snapshots: list[bytes] = []
         self.terms: dict[int, int] = {0: 0}
@@ -253,7 +253,7 @@ class ScriptedPeer(RaftTransportServicer):
 
     async def _play(self, method, request, context, otherwise):
         self.seen.append(request)
-        self.patience.setdefault(method, context.time_remaining())
+        self.timeout.setdefault(method, context.time_remaining())
         script = self.script.get(method)
         return await script(request, context) if script else otherwise(request)
 

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import grpc
 import pytest
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 from tests.replication.auth.conftest import authority_module, certificates  # noqa: F401 - fixtures
 
 from matchengine import HASHICORP, ExchangeClient
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.config import NodeConfig
@@ -64,11 +64,11 @@ def test_both_engines_replicate_one_exchange(certificates, tmp_path, go_programs
             for each in nodes.values():
                 await each.start()
                 stack.push_async_callback(each.stop)
-            channels = {name: service_channel(members["a"], TlsFolder(ours / name)) for name in ("ada", "vera", "b")}
+            channels = {name: service_channel(members["a"], TlsDirectory(ours / name)) for name in ("ada", "vera", "b")}
             for channel in channels.values():
                 stack.push_async_callback(channel.close)
             client = await stack.enter_async_context(
-                ExchangeClient(list(members.values()), tls=ours / "ada", account=1, timeout_s=PATIENCE_S)
+                ExchangeClient(list(members.values()), tls=ours / "ada", account=1, timeout_s=TIMEOUT_S)
             )
             await client.add_instrument("ACME", "0.01", "1")
             await Admin(Channels(ours / "ada")).add_voter(members["a"], "b", members["b"])
@@ -116,7 +116,7 @@ def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_path, g
 
     async def asked(call, is_good=bool):
         """The answer, once there is a good one."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while True:
                 with suppress(grpc.aio.AioRpcError):
                     answer = await call()
@@ -125,7 +125,7 @@ def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_path, g
                 await asyncio.sleep(0.05)
 
     async def main():
-        tls = TlsFolder(ours / "b")
+        tls = TlsDirectory(ours / "b")
         async with peer_channel(go, 1, tls, "a") as leader, service_channel(python, tls) as follower:
             await asked(lambda: ExampleStub(leader).AddWord(AddWordRequest(word="certificates"), timeout=5))
             future = await RaftAdminStub(leader).AddVoter(admin.AddVoterRequest(id="b", address=python))

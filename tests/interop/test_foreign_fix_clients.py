@@ -12,7 +12,7 @@ import pytest
 from fix_gateway import history_of, leader_of, run
 from tests.docs.page_blocks import run_by
 
-from go_programs import module_folder
+from go_programs import module_directory
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
@@ -20,7 +20,7 @@ from quickfixj import java_command
 
 pytestmark = pytest.mark.integration
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 #: What a client sends before its gateway is killed, and after that.
 BEFORE, AFTER = 200, 100
 ORDERS = BEFORE + AFTER
@@ -30,7 +30,7 @@ MORE_SETTINGS = """
 ReconnectInterval=1
 DataDictionary={dictionary}
 FileStoreSync=N
-FileLogPath={folder}/log
+FileLogPath={directory}/log
 SocketConnectHost1={host_1}
 SocketConnectPort1={port_1}
 """
@@ -41,8 +41,8 @@ def program(request):
     """The command of a client and its data dictionary; both clients take the same settings and print the same lines."""
     if request.param == "quickfixj":
         return java_command("Trader.java"), "FIX44.xml"
-    folder = request.getfixturevalue("go_programs")["quickfixgo"]
-    return [str(folder / "quickfixgo")], module_folder("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
+    directory = request.getfixturevalue("go_programs")["quickfixgo"]
+    return [str(directory / "quickfixgo")], module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
 
 
 def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
@@ -53,7 +53,7 @@ def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
         trader.stdin.write(b"%d\n" % BEFORE)
         heard = []
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 while len(once(heard, "F")) < ORDERS:
                     line = await trader.stdout.readline()
                     assert line, "the client has ended"
@@ -93,20 +93,20 @@ def once(heard, exec_type):
     return [*{exec_id: name for _, name, exec_id in found}.values()]
 
 
-async def start_trader(folder, program, *addresses):
+async def start_trader(directory, program, *addresses):
     (host, _, port), (host_1, _, port_1) = [address.rpartition(":") for address in addresses]
-    settings = folder / "client.cfg"
+    settings = directory / "client.cfg"
     command, dictionary = program
     (shown,) = run_by(__file__, "docs/fix.md")
-    shown = shown.changed({"=store": f"={folder}/store", "127.0.0.1": host, "=9878": f"={port}"})
-    more = MORE_SETTINGS.format(dictionary=dictionary, folder=folder, host_1=host_1, port_1=port_1)
+    shown = shown.changed({"=store": f"={directory}/store", "127.0.0.1": host, "=9878": f"={port}"})
+    more = MORE_SETTINGS.format(dictionary=dictionary, directory=directory, host_1=host_1, port_1=port_1)
     settings.write_text(more + shown.text)
     return await asyncio.create_subprocess_exec(*command, settings, stdin=PIPE, stdout=PIPE)
 
 
-def numbers_of_trader(folder):
+def numbers_of_trader(directory):
     """The numbers of the next messages from and to the client, as its library has saved them."""
-    files = [next((folder / "store").glob(f"*.{side}seqnums")) for side in ("sender", "target")]
+    files = [next((directory / "store").glob(f"*.{side}seqnums")) for side in ("sender", "target")]
     return [int(re.search(rb"\d+", file.read_bytes())[0]) for file in files]
 
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 
 import pytest
-from words_cluster import PATIENCE_S
+from words_cluster import TIMEOUT_S
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -50,7 +50,7 @@ def test_a_go_client_trades_through_a_killed_leader(tmp_path, go_programs):
         cluster = LocalCluster(3, tmp_path, order_entry=True)
         try:
             await cluster.start()
-            await asyncio.wait_for(trade(cluster, go_programs["go"] / "orderentry"), PATIENCE_S)
+            await asyncio.wait_for(trade(cluster, go_programs["go"] / "orderentry"), TIMEOUT_S)
         finally:
             await cluster.stop()
 

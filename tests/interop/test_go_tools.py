@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 import pytest
-from words_cluster import ENVIRONMENT, PATIENCE_S, Hammer, OperationError, WordsNode, until
+from words_cluster import ENVIRONMENT, TIMEOUT_S, Hammer, OperationError, WordsNode, until
 
 pytestmark = pytest.mark.integration
 
@@ -29,7 +29,7 @@ def go_raftadmin(go_programs):
             env=ENVIRONMENT,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_S,
+            timeout=TIMEOUT_S,
             check=False,
         )
         said = " ".join(done.stderr.split())
@@ -94,7 +94,7 @@ def test_every_command_of_gos_raftadmin(cluster, go_raftadmin):
     assert "Response:" in go_raftadmin(at, "forget", "0")
     go_raftadmin(at, "no_such_command", fails=True)
     go_raftadmin(other.address, "shutdown")
-    assert other.process.wait(PATIENCE_S) == 0
+    assert other.process.wait(TIMEOUT_S) == 0
 
 
 def test_a_go_client_notices_no_change_of_leaders(cluster, go_raftadmin):
@@ -130,7 +130,7 @@ def test_a_directory_of_one_kind_is_refused_by_the_other(cluster, tmp_path, go_p
     before = {path.name: path.read_bytes() for path in first.data_dir.iterdir() if path.is_file()}
     intruder = WordsNode(other, first.id, tmp_path, go_programs).start()
     try:
-        assert intruder.process.wait(PATIENCE_S) != 0
+        assert intruder.process.wait(TIMEOUT_S) != 0
     finally:
         intruder.close()
     said = intruder.log.read_text()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import grpc
 import pytest
-from scripted_peers import PATIENCE_S, TERM, ScriptedPeer, Victim, header, until
+from scripted_peers import TERM, TIMEOUT_S, ScriptedPeer, Victim, header, until
 
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
@@ -51,7 +51,7 @@ def run(tmp_path) -> Iterator[Callable]:
 
     async def in_scene(scenario: Callable) -> None:
         async with (
-            asyncio.timeout(2 * PATIENCE_S),
+            asyncio.timeout(2 * TIMEOUT_S),
             ScriptedPeer("good") as good,
             ScriptedPeer("bad") as bad,
             Victim(tmp_path) as victim,
@@ -178,7 +178,7 @@ def test_every_call_has_a_deadline(run: Callable) -> None:
         await scene.serve()
         await scene.victim.node.read_index()
         await scene.victim.node.transfer_leadership("good")
-        assert {m for m, left in scene.good.patience.items() if left is not None} == {
+        assert {m for m, left in scene.good.timeout.items() if left is not None} == {
             "AppendEntries",
             "RequestVote",
             "TimeoutNow",

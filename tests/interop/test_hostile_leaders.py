@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator
 
 import pytest
-from scripted_peers import OTHER, PATIENCE_S, TERM, Victim, header, refusal, until
+from scripted_peers import OTHER, TERM, TIMEOUT_S, Victim, header, refusal, until
 
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Role
@@ -23,7 +23,7 @@ def run(tmp_path) -> Iterator[Callable]:
     """Runs a scenario with a follower of its own, which has heard of its cluster."""
 
     async def with_victim(scenario: Callable) -> None:
-        async with asyncio.timeout(2 * PATIENCE_S), Victim(tmp_path) as victim:
+        async with asyncio.timeout(2 * TIMEOUT_S), Victim(tmp_path) as victim:
             await victim.join()
             await scenario(victim)
 
@@ -147,12 +147,12 @@ def test_heartbeats_are_answered_while_a_disk_write_hangs(run: Callable, monkeyp
 
         def hang(self: Storage, writes: object) -> None:
             reached.set()
-            gate.wait(PATIENCE_S)
+            gate.wait(TIMEOUT_S)
             perform(self, writes)
 
         monkeypatch.setattr(Storage, "perform", hang)
         writing = asyncio.ensure_future(v.append([v.entry(b"slow")]))
-        await asyncio.to_thread(reached.wait, PATIENCE_S)
+        await asyncio.to_thread(reached.wait, TIMEOUT_S)
         for _ in range(20):
             heartbeat = pb.AppendEntriesRequest(rpc_header=header(), term=TERM, leader=b"h:1")
             assert (await v.stub.AppendEntries(heartbeat)).success

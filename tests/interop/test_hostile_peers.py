@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import grpc
 import pytest
-from scripted_peers import BOSS, OTHER, PATIENCE_S, TERM, Victim, header, refusal, until
+from scripted_peers import BOSS, OTHER, TERM, TIMEOUT_S, Victim, header, refusal, until
 
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Configuration, Role, Server, Suffrage
@@ -23,7 +23,7 @@ WRONG_VERSION = "operation not supported with current protocol version"
 def run() -> Iterator[Callable]:
     """Runs a scenario; all on one event loop, as gRPC likes it."""
     with asyncio.Runner() as runner:
-        yield lambda scenario: runner.run(asyncio.wait_for(scenario, 2 * PATIENCE_S))
+        yield lambda scenario: runner.run(asyncio.wait_for(scenario, 2 * TIMEOUT_S))
 
 
 @pytest.fixture(scope="module")

@@ -24,7 +24,7 @@ FIRST_PERIOD = timedelta(seconds=12)
 #: What QuickFIX/J requires, the schedule, and a shorter pause between connections than its 30 s.
 CLIENT = """
 [DEFAULT]
-FileLogPath={folder}/log
+FileLogPath={directory}/log
 ReconnectInterval=1
 [SESSION]
 ConnectionType=initiator
@@ -34,7 +34,7 @@ TargetCompID=MATCHENGINE
 SocketConnectHost={host}
 SocketConnectPort={port}
 HeartBtInt=30
-FileStorePath={folder}/store
+FileStorePath={directory}/store
 StartTime={reset}
 EndTime={reset}
 TimeZone={zone}
@@ -109,13 +109,13 @@ def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
     assert not any(each.get(141) == "Y" for each in logons)
 
 
-def start(carol, gateway, folder):
+def start(carol, gateway, directory):
     host, _, port = gateway.address.rpartition(":")
     schedule = {"reset": f"{datetime.now(ZoneInfo(ZONE)) + FIRST_PERIOD:%H:%M:%S}", "zone": ZONE}
-    (folder / "sessions.toml").write_text(GATEWAY.format(**schedule))
-    (folder / "client.cfg").write_text(CLIENT.format(folder=folder, host=host, port=port, **schedule))
+    (directory / "sessions.toml").write_text(GATEWAY.format(**schedule))
+    (directory / "client.cfg").write_text(CLIENT.format(directory=directory, host=host, port=port, **schedule))
     gateway.start()
-    carol.say(folder / "client.cfg")
+    carol.say(directory / "client.cfg")
 
 
 async def trade(carol, seller, cluster, gateway):

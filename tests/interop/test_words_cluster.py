@@ -14,8 +14,8 @@ LOG = {
 class Still(WordsNode):
     """A node that has stood still since it left this audit and this log."""
 
-    def __init__(self, raft_id, folder, commands, log, words):
-        super().__init__("py", raft_id, folder, {})
+    def __init__(self, raft_id, directory, commands, log, words):
+        super().__init__("py", raft_id, directory, {})
         lines = "".join(f"{index} {term} {data.hex()}\n" for index, (term, data) in commands.items())
         self.audit.write_text(lines)
         self.log_entries, self.best = log, words

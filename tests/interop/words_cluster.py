@@ -27,7 +27,7 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
-PATIENCE_S = 60
+TIMEOUT_S = 60
 CALL_S = 10
 SNAPSHOT_ENTRIES = 100_000  # only when asked for
 TRAILING_ENTRIES = 20
@@ -41,13 +41,13 @@ CHANNEL_OPTIONS = [
 
 def until(check, what, pause_s=0.05):
     """Poll ``check`` until it gives something true, which is returned."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         with contextlib.suppress(grpc.RpcError):
             found = check()
             if found:
                 return found
-        assert time.monotonic() < deadline, f"not within {PATIENCE_S} s: {what}"
+        assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {what}"
         time.sleep(pause_s)
 
 
@@ -58,18 +58,18 @@ class OperationError(Exception):
 class WordsNode:
     """One process of the word tracker, and the calls to it."""
 
-    def __init__(self, kind, raft_id, folder, programs):
-        self.kind, self.id, self.folder, self.programs = kind, raft_id, folder, programs
+    def __init__(self, kind, raft_id, directory, programs):
+        self.kind, self.id, self.directory, self.programs = kind, raft_id, directory, programs
         self.address = free_addresses(1)[0].replace("127.0.0.1", "localhost")
-        self.audit = folder / f"{raft_id}.audit"
-        self.log = folder / f"{raft_id}.log"
+        self.audit = directory / f"{raft_id}.audit"
+        self.log = directory / f"{raft_id}.log"
         self.process = None
         self.channel = grpc.insecure_channel(self.address, options=CHANNEL_OPTIONS)
         self.admin, self.example = RaftAdminStub(self.channel), ExampleStub(self.channel)
 
     @property
     def data_dir(self):
-        return self.folder / self.id
+        return self.directory / self.id
 
     def start(self, *, bootstrap=False):
         more = ["--raft_bootstrap"] if bootstrap else []
@@ -79,13 +79,13 @@ class WordsNode:
 
     def command(self):
         if self.kind == "py":
-            flags = [self.id, self.address, self.folder, self.audit, SNAPSHOT_ENTRIES, TRAILING_ENTRIES]
+            flags = [self.id, self.address, self.directory, self.audit, SNAPSHOT_ENTRIES, TRAILING_ENTRIES]
             return [sys.executable, str(HERE / "words_node.py"), *map(str, flags)]
         return [
             str(self.programs[self.kind] / "wordtracker"),
             f"--raft_id={self.id}",
             f"--address={self.address}",
-            f"--raft_data_dir={self.folder}",
+            f"--raft_data_dir={self.directory}",
             f"--audit={self.audit}",
             f"--snapshot_threshold={SNAPSHOT_ENTRIES}",
             f"--trailing_logs={TRAILING_ENTRIES}",
@@ -94,7 +94,7 @@ class WordsNode:
     def end(self, number=signal.SIGKILL):
         if self.process is not None:
             self.process.send_signal(number)
-            self.process.wait(PATIENCE_S)
+            self.process.wait(TIMEOUT_S)
 
     def close(self):
         self.end()
@@ -172,7 +172,7 @@ class WordsNode:
             finally:
                 storage.close()
         command = [self.programs[self.kind] / "raftlog", self.data_dir]
-        out = subprocess.run(command, check=True, capture_output=True, text=True, timeout=PATIENCE_S).stdout
+        out = subprocess.run(command, check=True, capture_output=True, text=True, timeout=TIMEOUT_S).stdout
         lines = [json.loads(line) for line in out.splitlines()]
         found = {
             line["index"]: (line["term"], line["kind"].removeprefix("Log").upper(), bytes.fromhex(line["data"]))
@@ -193,7 +193,7 @@ class Hammer:
     """The Go hammer, adding words until it is told to stop."""
 
     def __init__(self, cluster, prefix):
-        self.journal = cluster.folder / f"{prefix}.acknowledged"
+        self.journal = cluster.directory / f"{prefix}.acknowledged"
         self.process = subprocess.Popen(
             [
                 *(cluster.programs["go"] / "hammer", "--addresses", cluster.target, "--workers", str(HAMMERS)),
@@ -216,7 +216,7 @@ class Hammer:
     def stop(self):
         """Its report; it must have noticed nothing."""
         self.process.send_signal(signal.SIGINT)
-        out, err = self.process.communicate(timeout=PATIENCE_S)
+        out, err = self.process.communicate(timeout=TIMEOUT_S)
         assert self.process.returncode == 0, err
         return json.loads(out.splitlines()[-1])
 
@@ -224,8 +224,8 @@ class Hammer:
 class WordsCluster:
     """Nodes that have run, those that run as members, and every word that was acknowledged."""
 
-    def __init__(self, folder, programs):
-        self.folder, self.programs = folder, programs
+    def __init__(self, directory, programs):
+        self.directory, self.programs = directory, programs
         self.all = []
         self.members = []
         self.promised = []
@@ -245,7 +245,7 @@ class WordsCluster:
         return self
 
     def new_node(self, kind, raft_id):
-        node = WordsNode(kind, raft_id, self.folder, self.programs)
+        node = WordsNode(kind, raft_id, self.directory, self.programs)
         self.all.append(node)
         return node
 

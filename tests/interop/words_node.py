@@ -1,6 +1,6 @@
 """``examples/words.py`` with a journal of what it applied, and with bounds that bring snapshots early.
 
-python words_node.py RAFT_ID ADDRESS FOLDER AUDIT SNAPSHOT_ENTRIES TRAILING_ENTRIES [--raft_bootstrap]
+python words_node.py RAFT_ID ADDRESS DIRECTORY AUDIT SNAPSHOT_ENTRIES TRAILING_ENTRIES [--raft_bootstrap]
 
 Each applied command is one line of AUDIT, as the Go node writes it: index, term, hex of the data.
 """
@@ -39,12 +39,12 @@ def audited(tracker_class, path):
     return AuditedTracker()
 
 
-def main(raft_id, address, folder, audit, snapshot_entries, trailing_entries, *more):
+def main(raft_id, address, directory, audit, snapshot_entries, trailing_entries, *more):
     words = example()
     config = NodeConfig(
         raft_id,
         address,
-        Path(folder) / raft_id,
+        Path(directory) / raft_id,
         bootstrap="--raft_bootstrap" in more,
         timing=HASHICORP,
         snapshots=SnapshotPolicy(entries=int(snapshot_entries)),

@@ -14,7 +14,7 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, serve
 from matchengine.venue.exchange_machine import RecordedExchange
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 @pytest.fixture(scope="session")
@@ -22,7 +22,7 @@ def run():
     """Runs a scenario; all on one event loop, as gRPC likes it."""
 
     async def bounded(scenario):
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await scenario
 
     with asyncio.Runner() as runner:

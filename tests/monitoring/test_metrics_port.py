@@ -97,7 +97,7 @@ def test_other_requests_are_refused(run, exchange, request_, status):
 
 def test_clients_cannot_hold_the_port_or_keep_the_node_busy(run, exchange, monkeypatch):
     monkeypatch.setattr(metrics_port, "_MAX_CONNECTIONS", 2)
-    monkeypatch.setattr(metrics_port, "_PATIENCE_S", 0.1)
+    monkeypatch.setattr(metrics_port, "_TIMEOUT_S", 0.1)
     monkeypatch.setattr(metrics_module, "_FRESH_S", 1000.0)
 
     async def scenario():
@@ -115,7 +115,7 @@ def test_clients_cannot_hold_the_port_or_keep_the_node_busy(run, exchange, monke
 
 def test_idle_connections_do_not_keep_prometheus_out(run, exchange, monkeypatch):
     monkeypatch.setattr(metrics_port, "_MAX_CONNECTIONS", 2)
-    monkeypatch.setattr(metrics_port, "_PATIENCE_S", 1000.0)
+    monkeypatch.setattr(metrics_port, "_TIMEOUT_S", 1000.0)
 
     async def scenario():
         async with exchange() as node:

@@ -1,4 +1,4 @@
-"""A pytest plugin: the first run in a folder notes how long each test takes, later ones begin with the quickest."""
+"""A pytest plugin: the first run in a directory notes how long each test takes, later ones begin with the quickest."""
 
 from __future__ import annotations
 

@@ -33,9 +33,9 @@ HERE = Path(__file__).resolve().parent
 
 
 class Part(NamedTuple):
-    """``count`` mistakes in the files of the folder ``sources``, without its subfolders, which ``tests`` should notice.
+    """``count`` mistakes in the files of ``sources``, without its subdirectories, which ``tests`` should notice.
 
-    The folders and files of ``tests`` run one after another until one fails, so the first should be quick.
+    The directories and files of ``tests`` run one after another until one fails, so the first should be quick.
     """
 
     sources: str
@@ -105,13 +105,13 @@ def passed_over(part: Part) -> int:
 class Tree:
     """A copy of the project in which files are changed and tests run."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        shutil.copytree(ROOT, folder, ignore=LEFT_OUT)
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        shutil.copytree(ROOT, directory, ignore=LEFT_OUT)
         data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
         self._environment = {
             **os.environ,
-            "PYTHONPATH": os.pathsep.join([str(folder / "src"), str(HERE)]),
+            "PYTHONPATH": os.pathsep.join([str(directory / "src"), str(HERE)]),
             "PYTHONDONTWRITEBYTECODE": "",
             "MATCHENGINE_DATA": str(data),
             "MATCHENGINE_REQUIRE_COMPILED": "0",
@@ -120,7 +120,7 @@ class Tree:
     @contextmanager
     def changed(self, mutant: Mutant) -> Iterator[None]:
         """The mistake is there meanwhile; the file looks old, so that Python does not take its cached code."""
-        path = self.folder / mutant.file
+        path = self.directory / mutant.file
         source, times = path.read_bytes(), path.stat()
         path.write_bytes(mutant.mistake.made_in(source))
         os.utime(path, (0, 0))
@@ -132,12 +132,12 @@ class Tree:
 
     def run(self, tests: str, cpu_s: int) -> tuple[bool, str]:
         """Whether all of ``tests`` pass, each process in ``cpu_s`` of processor time; and what pytest printed."""
-        cache = self.folder.parent / f"cache-{tests.replace('/', '-')}"
+        cache = self.directory.parent / f"cache-{tests.replace('/', '-')}"
         options = ["-x", "-q", "-k", SELECTED, f"--timeout={TEST_TIMEOUT_S}"]
         options += ["-p", "quickest_first", "-o", f"cache_dir={cache}"]
         with subprocess.Popen(
             [sys.executable, "-m", "pytest", *options, tests],
-            cwd=self.folder,
+            cwd=self.directory,
             env=self._environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -152,10 +152,10 @@ class Tree:
 class Campaign:
     """Runs mutants in several trees at a time."""
 
-    def __init__(self, folder: Path, workers: int) -> None:
+    def __init__(self, directory: Path, workers: int) -> None:
         self._trees: SimpleQueue[Tree] = SimpleQueue()
         for number in range(workers):
-            self._trees.put(Tree(folder / f"tree-{number}"))
+            self._trees.put(Tree(directory / f"tree-{number}"))
         self._pool = ThreadPoolExecutor(workers)
 
     def survivors(self, part: Part, mutants: Sequence[Mutant]) -> Iterator[tuple[Mutant, bool]]:
@@ -173,7 +173,7 @@ class Campaign:
         return int(after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
 
     def _survives(self, cpu_s: dict[str, int], mutant: Mutant) -> bool:
-        """Whether all tests pass, each folder or file in its time."""
+        """Whether all tests pass, each directory or file in its time."""
         with self._tree() as tree, tree.changed(mutant):
             return all(tree.run(tests, bound)[0] for tests, bound in cpu_s.items())
 
@@ -190,8 +190,8 @@ def run(parts: dict[str, Part], workers: int) -> dict[str, dict[str, object]]:
     """How many mutants there were, and which survived, by part; each is printed to stderr as it ends."""
     found: dict[str, dict[str, object]] = {}
     chosen = {name: mutants_of(part) for name, part in parts.items()}
-    with tempfile.TemporaryDirectory() as folder:
-        campaign = Campaign(Path(folder), workers)
+    with tempfile.TemporaryDirectory() as directory:
+        campaign = Campaign(Path(directory), workers)
         for name, mutants in chosen.items():
             survivors = []
             for number, (mutant, survives) in enumerate(campaign.survivors(parts[name], mutants), 1):

@@ -44,7 +44,7 @@ def archive(
     symbols
         The instruments.
     dir
-        Folder for the files; see docs/data.md.
+        Directory for the files; see docs/data.md.
     account
         Also write the reports about the orders of this account. The option may be repeated.
     books

@@ -13,7 +13,7 @@ from matchengine.cli.exits import Exit, missing_package
 from matchengine.cli.options import Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import RefusedError
-from matchengine.replication.auth.folder import CERTIFICATE, TlsFolder, day, read_credentials
+from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, day, read_credentials
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.auth.probe import probe
 from matchengine.replication.config import check_address
@@ -22,9 +22,9 @@ from matchengine.util.printable import json_line
 if TYPE_CHECKING:
     from types import ModuleType
 
-_FOLDER: Final = Path("certs")
+_DIRECTORY: Final = Path("certs")
 
-Folder: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Folder of the authority.")]
+Directory: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Directory of the authority.")]
 Days: TypeAlias = Annotated[int, whole(1, 36500), Parameter(help="How long the certificate is good.")]
 Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 
@@ -40,7 +40,7 @@ def _authority() -> ModuleType:
 
 
 @app.command
-def ca(*, renew: Flag = False, retire: Flag = False, dir: Folder = _FOLDER, days: Days = 3650) -> int:  # noqa: A002
+def ca(*, renew: Flag = False, retire: Flag = False, dir: Directory = _DIRECTORY, days: Days = 3650) -> int:  # noqa: A002
     """Make the authority that signs all certificates of one cluster.
 
     Example: `matchengine cert ca`
@@ -67,7 +67,7 @@ def ca(*, renew: Flag = False, retire: Flag = False, dir: Folder = _FOLDER, days
 
 
 @app.command
-def node(id: str, /, *hosts: str, dir: Folder = _FOLDER, days: Days = 365) -> int:  # noqa: A002
+def node(id: str, /, *hosts: str, dir: Directory = _DIRECTORY, days: Days = 365) -> int:  # noqa: A002
     """Make the certificate of a node, or renew it.
 
     Example: `matchengine cert node nodeA`
@@ -89,7 +89,7 @@ def client(
     /,
     *hosts: str,
     role: Literal["viewer", "trader", "admin"],
-    dir: Folder = _FOLDER,  # noqa: A002
+    dir: Directory = _DIRECTORY,  # noqa: A002
     days: Days = 365,
 ) -> int:
     """Make the certificate of a client, or renew it.
@@ -109,8 +109,8 @@ def client(
     return _issue(Identity(AccessRole[role.upper()], name), hosts, dir, days)
 
 
-def _issue(identity: Identity, hosts: tuple[str, ...], folder: Path, days: int) -> int:
-    made = _authority().Authority(folder).issue(identity, hosts, days)
+def _issue(identity: Identity, hosts: tuple[str, ...], directory: Path, days: int) -> int:
+    made = _authority().Authority(directory).issue(identity, hosts, days)
     print(
         f"{made} has the certificate of {identity} until {day(read_credentials(made).ends_at)}; use it by --tls {made}"
     )
@@ -120,7 +120,7 @@ def _issue(identity: Identity, hosts: tuple[str, ...], folder: Path, days: int) 
 class _Shown(msgspec.Struct):
     """A certificate, or what is wrong with it."""
 
-    folder: str
+    directory: str = msgspec.field(name="folder")  # the released key of the JSON
     role: str = ""
     name: str = ""
     ends: str = ""
@@ -129,35 +129,39 @@ class _Shown(msgspec.Struct):
 
 
 @app.command
-def show(folder: Path = _FOLDER, /, *, json: Json = False) -> int:
-    """Show the certificate in a folder, or all in the folder of an authority; with JSON, one object per line.
+def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
+    """Show the certificate in a directory, or all in the directory of an authority; with JSON, one object per line.
 
     Example: `matchengine cert show certs/nodeA`
 
     Exit code 1 if one of them cannot be used.
     """
-    folders = [folder] if (folder / CERTIFICATE).exists() else [path.parent for path in folder.glob(f"*/{CERTIFICATE}")]
-    if not folders:
-        raise RefusedError(f"{folder} has no certificate")
-    found = [_look(each) for each in sorted(folders)]
+    directories = (
+        [directory]
+        if (directory / CERTIFICATE).exists()
+        else [path.parent for path in directory.glob(f"*/{CERTIFICATE}")]
+    )
+    if not directories:
+        raise RefusedError(f"{directory} has no certificate")
+    found = [_look(each) for each in sorted(directories)]
     if json:
         for each in found:
             print(json_line(each))
     else:
-        table = Table("folder", "role", "name", "ends", "problem")
+        table = Table("directory", "role", "name", "ends", "problem")
         for each in found:
-            table.add_row(each.folder, each.role, each.name, each.ends, each.problem)
+            table.add_row(each.directory, each.role, each.name, each.ends, each.problem)
         console().print(table)
     return Exit.FAILED if any(each.problem for each in found) else Exit.OK
 
 
-def _look(folder: Path) -> _Shown:
+def _look(directory: Path) -> _Shown:
     try:
-        found = read_credentials(folder)
+        found = read_credentials(directory)
     except ValueError as error:
-        return _Shown(str(folder), problem=str(error))
+        return _Shown(str(directory), problem=str(error))
     role, name = found.identity.role.name.lower(), found.identity.name
-    return _Shown(str(folder), role, name, day(found.ends_at), found.hosts)
+    return _Shown(str(directory), role, name, day(found.ends_at), found.hosts)
 
 
 @app.command
@@ -176,8 +180,8 @@ def check(address: str, /, *, tls: Tls = "") -> int:
     """
     check_address("address", address)
     if not tls:
-        raise ValueError("tls: there is no certificate to show; give its folder (option --tls)")
-    own = TlsFolder(tls).current.identity
+        raise ValueError("tls: there is no certificate to show; give its directory (option --tls)")
+    own = TlsDirectory(tls).current.identity
     found, version = probe(address, tls)
     print(f"{found} at {address} accepts {own}, over {version}")
     return Exit.OK

@@ -66,7 +66,7 @@ def chaos(
     json
         Print one JSON object as the last line.
     work_dir
-        Folder for the nodes' temporary disks; must be on a disk.
+        Directory for the nodes' temporary disks; must be on a disk.
     history
         Write every call with its times and its result to this file, one JSON array per line.
 

@@ -29,7 +29,7 @@ from matchengine.replication.replica.clock_comparison import is_wrong, offset_te
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
 
-_PATIENCE_S: Final = 10.0
+_TIMEOUT_S: Final = 10.0
 _REFRESH_S: Final = 2.0
 _HASH_DIGITS: Final = 8
 _HEADERS: Final = ("id", "address", "role", "term", "applied", "lag", "heard", "hash")
@@ -181,7 +181,7 @@ async def _look(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
     try:
         admin = Admin(channels)
         with waiting(addresses, admin):
-            found = await look(admin, addresses, _PATIENCE_S)
+            found = await look(admin, addresses, _TIMEOUT_S)
         if not any(node.answers for node in found.nodes):
             reasons = [reason for address in addresses if (reason := await channels.explain_silence(address))]
             if reasons:

@@ -12,8 +12,8 @@ def completion(shell: Literal["bash", "zsh", "fish"]) -> int:
 
     Example: `matchengine completion bash`
 
-    Write it to the file in which the shell looks for it: for bash `matchengine` in the folder
-    `~/.local/share/bash-completion/completions`, for zsh `_cyclopts_matchengine` in a folder of `$fpath`.
+    Write it to the file in which the shell looks for it: for bash `matchengine` in the directory
+    `~/.local/share/bash-completion/completions`, for zsh `_cyclopts_matchengine` in a directory of `$fpath`.
 
     Parameters
     ----------

@@ -41,7 +41,7 @@ def demo(
     rate
         Commands per second.
     work_dir
-        Folder for the nodes' temporary data; must be on a disk.
+        Directory for the nodes' temporary data; must be on a disk.
     engine
         Engine of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     web

@@ -19,7 +19,7 @@ from matchengine.gateways.fix.settings import MAX_ACCOUNT, SessionSettings
 from matchengine.gateways.fix.settings_file import read_sessions
 from matchengine.replication.config import check_address, is_loopback
 
-#: New objects between two collections.  With Python's 700, the messages under way are visited again and again.
+#: New objects between two collections.  With Python's 700, the messages in flight are visited again and again.
 _GC_THRESHOLD: Final = 50_000
 
 
@@ -54,7 +54,7 @@ def fix(
     comp_id
         The CompID of the exchange, which clients have as TargetCompID.
     client_tls
-        Folder with the certificate of the gateway, as `matchengine cert` makes it. Clients then use TLS, and have to
+        Directory with the certificate of the gateway, as `matchengine cert` makes it. Clients then use TLS, and have to
         show a certificate of the same authority with their SenderCompID as its name.
     insecure
         Listen beyond the loopback interface without `--client-tls`: anyone who can reach the gateway can trade.

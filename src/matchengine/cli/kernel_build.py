@@ -8,9 +8,9 @@ from matchengine.errors import MatchEngineError
 from matchengine.exchange import kernel
 from matchengine.exchange.matching_engine import IS_COMPILED
 
-_FOLDER = Path(kernel.__file__).parent
+_DIRECTORY = Path(kernel.__file__).parent
 #: Exists in a source checkout only.
-_SETUP = _FOLDER.parents[3] / "setup.py"
+_SETUP = _DIRECTORY.parents[3] / "setup.py"
 _SOURCES = (".py", ".pyx", ".pxd")
 
 
@@ -26,8 +26,8 @@ def is_stale() -> bool:
     """
     if not (_SETUP.exists() and IS_COMPILED):
         return False
-    compiled = min(file.stat().st_mtime for file in _FOLDER.glob("*.so"))
-    return any(file.stat().st_mtime > compiled for file in _FOLDER.iterdir() if file.suffix in _SOURCES)
+    compiled = min(file.stat().st_mtime for file in _DIRECTORY.glob("*.so"))
+    return any(file.stat().st_mtime > compiled for file in _DIRECTORY.iterdir() if file.suffix in _SOURCES)
 
 
 def require_fresh() -> None:

@@ -159,7 +159,8 @@ def node(
     metrics
         host:port at which Prometheus reads the node's metrics, for example 127.0.0.1:9101; see docs/monitoring.md.
     tls
-        Folder with the certificate of this node, as `matchengine cert node` makes it. Without it, nothing is encrypted.
+        Directory with the certificate of this node, as `matchengine cert node` makes it. Without it, nothing is
+        encrypted.
     insecure
         Listen beyond the loopback interface without `--tls`: anyone who can reach the node can trade.
     connections
@@ -173,7 +174,7 @@ def node(
     client_calls
         Maximum gRPC calls per second of one client; 0 for no limit.
     client_open_calls
-        Maximum number of gRPC calls of one client that are under way, streams included; 0 for no limit.
+        Maximum number of gRPC calls of one client that are in flight, streams included; 0 for no limit.
     client_memory
         MiB that the requests of one client may take while they have no answer; 0 for no limit.
     client_sessions

@@ -28,7 +28,7 @@ Tls: TypeAlias = Annotated[
     str,
     Parameter(
         env_var="MATCHENGINE_TLS",
-        help="Folder with the certificate to show, as `matchengine cert` makes it. Without it, nothing is encrypted.",
+        help="Directory with the certificate to show, made by `matchengine cert`. Without it, nothing is encrypted.",
     ),
 ]
 WebKeys: TypeAlias = Annotated[

@@ -45,7 +45,7 @@ def replay(
     Parameters
     ----------
     path
-        csv: a table of orders, as in docs/data.md.  flash: a `.bin` file.  lobster: a folder with the message and
+        csv: a table of orders, as in docs/data.md.  flash: a `.bin` file.  lobster: a directory with the message and
         orderbook files of one day, or with `commands.csv`, `trades.csv` and `book.csv`.  Files may be compressed.
     format
         Format of the recording.
@@ -63,7 +63,7 @@ def replay(
     json
         Print one JSON object as the last line.
     work_dir
-        Folder for the nodes' temporary data; must be on a disk.
+        Directory for the nodes' temporary data; must be on a disk.
     window
         Maximum number of batches in flight.
     engine

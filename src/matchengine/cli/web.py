@@ -44,13 +44,13 @@ def web(
     quote
         The quote asset of instruments whose symbols do not name one, such as `ACME`.
     https
-        Folder with `tls.crt` and `tls.key` for encrypted connections of clients.
+        Directory with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure
         Listen beyond the loopback interface without `--https`.
     max_client_weight
         Weight of the requests of one account or address in a second; 0 for no limit. An order weighs 1.
     max_requests
-        Requests under way. Clients without a key have half of them together, and one client has an eighth.
+        Requests in flight. Clients without a key have half of them together, and one client has an eighth.
     max_client_connections
         Connections from one address.
     log

@@ -61,9 +61,9 @@ def require_engine(engine: ClusterEngine) -> None:
 class LocalCluster:
     """``size`` nodes in ``folder``; the first founds the cluster, the others are added as voters.
 
-    With ``order_entry`` each of them has a port for binary order entry.  ``certificates`` is the folder of an authority
-    that has certificates for ``node1`` and so on, and for an administrator ``operator``; ``tls`` is the folder of the
-    latter, or ``""``.
+    With ``order_entry`` each of them has a port for binary order entry.  ``certificates`` is the directory of an
+    authority that has certificates for ``node1`` and so on, and for an administrator ``operator``; ``tls`` is the
+    directory of the latter, or ``""``.
     """
 
     def __init__(

@@ -101,7 +101,7 @@ class NodeProcess(ChildProcess):
         self,
         node_id: str,
         address: str,
-        folder: Path,
+        directory: Path,
         *,
         bootstrap: bool,
         engine: EngineName = EngineName.MATCHENGINE,
@@ -109,10 +109,12 @@ class NodeProcess(ChildProcess):
         order_entry: str = "",
         tls: str = "",
     ) -> None:
-        command = node_command(node_id, address, folder / node_id, bootstrap=bootstrap, engine=engine, profile=profile)
+        command = node_command(
+            node_id, address, directory / node_id, bootstrap=bootstrap, engine=engine, profile=profile
+        )
         command += ["--order-entry", order_entry] if order_entry else []
         command += ["--tls", tls] if tls else []
-        super().__init__(node_id, command, folder / f"{node_id}.log")
+        super().__init__(node_id, command, directory / f"{node_id}.log")
         self.address = address
         self.order_entry = order_entry
         self.engine = engine

@@ -28,7 +28,7 @@ from matchengine.venue.client.feeds import FeedNodes
 #: So many rows are written at once, however little time has passed.
 _MOST_WAITING: Final = 2**16
 #: How long all nodes may be away.
-_PATIENCE_S: Final = 60
+_TIMEOUT_S: Final = 60
 
 
 class FeedRows(NamedTuple):
@@ -43,7 +43,7 @@ class FeedRows(NamedTuple):
 
 
 class ArchivedFeed(ABC):
-    """A feed to follow.  ``kind`` and ``name`` make its folder, and ``row_id`` is the column with rising numbers."""
+    """A feed to follow.  ``kind`` and ``name`` make its directory, and ``row_id`` is the column with rising numbers."""
 
     kind: str
     row_id: str
@@ -53,8 +53,11 @@ class ArchivedFeed(ABC):
         self._reader = reader
 
     @property
-    def folder(self) -> Path:
-        """Its folder in an archive.  Symbols may have any printable characters, and names with ``.`` and ``_`` hide."""
+    def directory(self) -> Path:
+        """Its directory in an archive.
+
+        Symbols may have any printable characters, and names with ``.`` and ``_`` hide.
+        """
         name = quote(self.name, safe="")
         return Path(self.kind, f"%{ord(name[0]):02X}{name[1:]}" if name.startswith((".", "_")) else name)
 
@@ -185,7 +188,7 @@ class Archiver:
         if end is not None and end < files.span.sequence:
             raise RefusedError(
                 f"{feed.kind} of {feed.name}: the files go up to sequence {files.span.sequence}, but the exchange "
-                f"only to {end}; it is another one, or was restored from a backup: use another folder"
+                f"only to {end}; it is another one, or was restored from a backup: use another directory"
             )
         if once and end == files.span.sequence:
             return
@@ -228,9 +231,9 @@ class Archiver:
 
 
 class ArchiveSettings(msgspec.Struct, frozen=True):
-    """What to archive, and where: ``folder`` gets a folder for each feed."""
+    """What to archive, and where: ``directory`` gets a directory for each feed."""
 
-    folder: Path
+    directory: Path
     symbols: Sequence[str]
     accounts: Sequence[int] = ()
     has_books: bool = False
@@ -242,8 +245,8 @@ async def archive(
     addresses: str | Sequence[str], settings: ArchiveSettings, tell: Callable[[ArchiveProgress], None], tls: str = ""
 ) -> None:
     """Follow feeds until cancelled, or with ``once`` until now.  The first error ends all."""
-    fs, lock_path = OsFileSystem(), settings.folder / ".lock"
-    make_directory(fs, settings.folder)
+    fs, lock_path = OsFileSystem(), settings.directory / ".lock"
+    make_directory(fs, settings.directory)
     lock = fs.create(lock_path)
     try:
         if not fs.lock(lock):
@@ -252,7 +255,7 @@ async def archive(
             jobs = [
                 asyncio.create_task(
                     Archiver(
-                        feed, ArchiveFiles(fs, settings.folder / feed.folder, feed.row_id), settings.every_s, tell
+                        feed, ArchiveFiles(fs, settings.directory / feed.directory, feed.row_id), settings.every_s, tell
                     ).run(once=settings.once)
                 )
                 for feed in await _feeds(addresses, settings, tls, stack)
@@ -274,14 +277,14 @@ async def _feeds(
 
     async def reader(account: int) -> ExchangeReader:
         return await stack.enter_async_context(
-            ExchangeReader(addresses, account=account, timeout_s=_PATIENCE_S, tls=tls)
+            ExchangeReader(addresses, account=account, timeout_s=_TIMEOUT_S, tls=tls)
         )
 
     async with ExchangeReader(addresses, tls=tls) as hasty:
-        await hasty.instruments()  # a wrong address is told at once, not after the patience for an outage
+        await hasty.instruments()  # a wrong address is told at once, not after the timeout for an outage
     market, channels = await reader(0), Channels(tls)
     stack.push_async_callback(channels.close)
-    nodes = FeedNodes(parse_addresses(addresses), channels, _PATIENCE_S)
+    nodes = FeedNodes(parse_addresses(addresses), channels, _TIMEOUT_S)
     symbols = dict.fromkeys(settings.symbols)  # two writers of one feed would disturb each other
     return [
         *(ArchivedTrades(market, symbol) for symbol in symbols),

@@ -3,7 +3,7 @@
 Rules of this file.  Each file says where its rows begin and end in the feed.  It is replaced as a whole, so a crash
 leaves the old file or the new one, and the newest file tells where the feed goes on.  Rows have rising ids; those that
 are in a file already are not written again.  A column has the same decimal places in all files, because programs that
-read a whole folder take its type from the first one.
+read a whole directory take its type from the first one.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ FORMAT_VERSION: Final = 1
 #: A file is written again whenever rows are added, which takes some tenths of a second at this size.
 MOST_ROWS: Final = 2**19
 _NAME: Final = re.compile(r"(\d{4}-\d\d-\d\d)-(\d{3,})\.parquet")
-#: Files that were being written when the process ended.  Others keep hidden files and folders here, too.
+#: Files that were being written when the process ended.  Others keep hidden files and directories here, too.
 _UNFINISHED: Final = re.compile(rf"\.{_NAME.pattern}({re.escape(TEMPORARY_SUFFIX)})?")
 _KEY: Final = b"matchengine"
 _MOST_BYTES: Final = 2**31
@@ -58,31 +58,31 @@ class _Format(msgspec.Struct):
 
 
 class ArchiveFiles:
-    """The files of one feed in ``folder``, whose rows have their ids in the column ``row_id``.
+    """The files of one feed in ``directory``, whose rows have their ids in the column ``row_id``.
 
     ``span.sequence`` is where the feed goes on.  Methods raise OSError, CorruptionError for a damaged file, and
     DataDirError for a file of a newer format.
     """
 
-    def __init__(self, fs: FileSystem, folder: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
+    def __init__(self, fs: FileSystem, directory: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
         self.span = ArchivedSpan()
         #: The newest file; None before the first.
         self.path: Path | None = None
         self._fs = fs
-        self._folder = folder
+        self._directory = directory
         self._row_id = row_id
         self._most_rows = most_rows
         self._day, self._number, self._rows = "", 0, 0
         self._is_behind_gap = False
-        make_directory(fs, folder)
+        make_directory(fs, directory)
         if found := self._names():
             newest = found[-1]
-            self._day, self._number, self.path = newest[1], int(newest[2]), folder / newest[0]
+            self._day, self._number, self.path = newest[1], int(newest[2]), directory / newest[0]
             rows = self._read(self.path)
             self._rows, self.span = rows.num_rows, _span_of(self.path, rows)
-        for name in fs.listdir(folder):
+        for name in fs.listdir(directory):
             if _UNFINISHED.fullmatch(name):
-                fs.unlink(folder / name)
+                fs.unlink(directory / name)
 
     def add(self, rows: pa.Table, sequence: int) -> int:
         """Write rows up to a sequence, in order of their times; returns the number of new ones."""
@@ -121,7 +121,7 @@ class ArchiveFiles:
             path, after, rows = self.path, self.span.after, joined([known, rows])
         else:
             self._number = self._number + 1 if day == self._day else 1
-            path, after = self._folder / f"{day}-{self._number:03}.parquet", self.span.sequence
+            path, after = self._directory / f"{day}-{self._number:03}.parquet", self.span.sequence
         span = ArchivedSpan(after, sequence, last_id)
         self._write(path, rows, span)
         self.span = span
@@ -130,13 +130,13 @@ class ArchiveFiles:
     def _widen_files(self, schema: pa.Schema) -> None:
         """The newest file comes last, so that it tells after a crash that this has to be done again."""
         for name in self._names():
-            path = self._folder / name[0]
+            path = self._directory / name[0]
             rows = self._read(path)
             self._write(path, widened(rows, schema), _span_of(path, rows))
 
     def _names(self) -> list[re.Match[str]]:
         """Those of all files, the oldest first."""
-        found = (match for name in self._fs.listdir(self._folder) if (match := _NAME.fullmatch(name)))
+        found = (match for name in self._fs.listdir(self._directory) if (match := _NAME.fullmatch(name)))
         return sorted(found, key=lambda match: (match[1], int(match[2])))
 
     def _write(self, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
@@ -162,7 +162,7 @@ def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
         if version > FORMAT_VERSION:
             raise DataDirError(
                 f"{path}: format version {version}, but this program reads archives up to {FORMAT_VERSION}; "
-                "use a newer matchengine, or another folder"
+                "use a newer matchengine, or another directory"
             )
         return msgspec.json.decode(metadata, type=ArchivedSpan)
     except msgspec.DecodeError as error:

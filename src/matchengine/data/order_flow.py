@@ -40,9 +40,9 @@ _TIMES_IN_FORCE: Final = {"gtc": pb.TIME_IN_FORCE_GTC, "ioc": pb.TIME_IN_FORCE_I
 def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
     """The orders of a recording, one row for each command.
 
-    ``path`` is a folder with a day of LOBSTER, a CSV file with the columns of this table, or a recording in the format
-    of ``matchengine replay --format flash``.  The ids of recorded orders are one higher than there, because 0 is not an
-    id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
+    ``path`` is a directory with a day of LOBSTER, a CSV file with the columns of this table, or a recording in the
+    format of ``matchengine replay --format flash``.  The ids of recorded orders are one higher than there, because 0 is
+    not an id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
 
     ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol`` and
     ``account`` are kept.  Unless it is in ``ignore``, a column such as ``stop_price`` is refused, and one that is not

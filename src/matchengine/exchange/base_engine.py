@@ -222,7 +222,7 @@ class BaseEngine(ABC):
             return listed.number, Reason.NONE
         if len(self._table) == MAX_INSTRUMENTS:
             return 0, Reason.TOO_MANY_INSTRUMENTS
-        # Orders that are under way still name the old number: they are rejected, and not taken for others.
+        # Orders that are in flight still name the old number: they are rejected, and not taken for others.
         is_replaced = yield from self._replace_instrument(listed.number, ratios(listed, wanted))
         if not is_replaced:
             return 0, Reason.UNITS_DO_NOT_FIT

@@ -39,13 +39,13 @@ class NodeConfig(msgspec.Struct, frozen=True):
     """The settings of one node.
 
     ``address`` is where peers and clients reach the node, ``listen`` (by default the same) what it binds; both are
-    ``host:port``.  ``data_dir`` is the folder of its log and snapshots, which belongs to this node alone.
+    ``host:port``.  ``data_dir`` is the directory of its log and snapshots, which belongs to this node alone.
 
-    A node with an empty folder either founds a cluster or waits to be added to one:
+    A node with an empty directory either founds a cluster or waits to be added to one:
 
     - ``members``, for example ``{"a": "host:port", "b": "host:port"}``, founds a cluster of all these voters.  Each of
       them is started with the same ``members``, the same ``feature_level`` and the same version of the program.  The
-      setting may stay: a node whose folder has a log follows the log, so later changes of the membership hold.
+      setting may stay: a node whose directory has a log follows the log, so later changes of the membership hold.
     - ``bootstrap`` founds a cluster with this node as its only voter; the others are added.
 
     ``order_entry`` is where a node of an exchange takes binary order entry (``docs/protocol.md``), by default nowhere.
@@ -56,7 +56,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     least; binary order entry refuses new ones.
 
     ``client_orders`` is how many orders a second this node takes from one client, ``client_calls`` how many gRPC calls,
-    and ``client_open_calls`` how many of these may be under way, streams included.  ``client_memory`` is how many MiB
+    and ``client_open_calls`` how many of these may be in flight, streams included.  ``client_memory`` is how many MiB
     the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
     ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
     client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
@@ -72,10 +72,10 @@ class NodeConfig(msgspec.Struct, frozen=True):
     ``make engine`` leaves it.  ``feature_level`` is where a cluster that this node founds begins, by default at this
     program's newest; lower levels let older programs join.
 
-    ``tls`` is a folder with the node's certificate (``docs/security.md``).  Without it there is no authentication
+    ``tls`` is a directory with the node's certificate (``docs/security.md``).  Without it there is no authentication
     and no encryption, and only ``insecure`` lets the node listen beyond the loopback interface.
 
-    In paths, ``~`` is the home folder.  Raises ValueError, which names the field, for settings that cannot work.
+    In paths, ``~`` is the home directory.  Raises ValueError, which names the field, for settings that cannot work.
     """
 
     id: str
@@ -118,9 +118,9 @@ class NodeConfig(msgspec.Struct, frozen=True):
         self._check_other_ports()
         if not self.id:
             raise ValueError("id: '' is empty; a node needs an id")
-        folder: object = self.data_dir  # whose type a program without annotations may miss
-        if not folder or not isinstance(folder, str | os.PathLike):
-            raise ValueError(f"data_dir: {folder!r} is not the path of a folder")
+        directory: object = self.data_dir  # whose type a program without annotations may miss
+        if not directory or not isinstance(directory, str | os.PathLike):
+            raise ValueError(f"data_dir: {directory!r} is not the path of a directory")
         self._expand_paths()
         self._check_numbers()
         if self.feature_level is not None and not self.founders:
@@ -192,7 +192,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     @property
     def founders(self) -> Mapping[str, str]:
-        """The voters of the cluster that this node founds in an empty folder, by id; empty if it founds none."""
+        """The voters of the cluster that this node founds in an empty directory, by id; empty if it founds none."""
         return {self.id: self.address} if self.bootstrap else self.members
 
     @property

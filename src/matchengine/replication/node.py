@@ -66,10 +66,10 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     # --- life ------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Open the folder, bind the address and take part in the cluster, once.
+        """Open the directory, bind the address and take part in the cluster, once.
 
-        Raises StorageError for a folder and OSError for an address that cannot be used, and StoppedError when the node
-        was started before.
+        Raises StorageError for a directory and OSError for an address that cannot be used, and StoppedError when the
+        node was started before.
         """
         await self._raft.start()
 
@@ -156,7 +156,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         return await self._change(ChangeKind.DEMOTE_VOTER, id)
 
     async def remove(self, id: str) -> Index:  # noqa: A002 - as above
-        """Take a node out of the cluster.  To join again it needs an empty folder and a new id."""
+        """Take a node out of the cluster.  To join again it needs an empty directory and a new id."""
         return await self._change(ChangeKind.REMOVE_SERVER, id)
 
     async def _change(self, kind: ChangeKind, server_id: str, address: str = "") -> Index:

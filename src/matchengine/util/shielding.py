@@ -19,7 +19,7 @@ T = TypeVar("T")
 C = TypeVar("C", bound=Closable)
 
 
-async def outlast(work: Awaitable[T], given_up: Callable[[], object] = lambda: None) -> T:
+async def shield(work: Awaitable[T], given_up: Callable[[], object] = lambda: None) -> T:
     """The result of ``work``.  A caller that is cancelled calls ``given_up()``, and waits until the work has ended."""
     future = asyncio.ensure_future(work)
     try:
@@ -33,11 +33,11 @@ async def outlast(work: Awaitable[T], given_up: Callable[[], object] = lambda: N
         raise
 
 
-async def outlast_opening(work: Awaitable[C]) -> C:
-    """As :func:`outlast`; what was opened for a caller that is cancelled is closed."""
+async def shield_opening(work: Awaitable[C]) -> C:
+    """As :func:`shield`; what was opened for a caller that is cancelled is closed."""
     opening = asyncio.ensure_future(work)
     try:
-        return await outlast(opening)
+        return await shield(opening)
     except asyncio.CancelledError:
         if not opening.cancelled() and opening.exception() is None:
             opening.result().close()

@@ -36,9 +36,9 @@ _ZSTD: Final = b"\x28\xb5\x2f\xfd"
 
 
 def expand_home(path: str | os.PathLike[str]) -> str:
-    """The path with the home folder in the place of a leading ``~``, unless it exists as it is written.
+    """The path with the home directory in the place of a leading ``~``, unless it exists as it is written.
 
-    A node whose data is in a folder with the name ``~`` must not start without it.
+    A node whose data is in a directory with the name ``~`` must not start without it.
     """
     return os.fspath(path) if os.path.lexists(path) else os.path.expanduser(path)
 
@@ -60,7 +60,7 @@ def read_text(path: str | os.PathLike[str]) -> str:
 
 
 def read_bytes(path: str | os.PathLike[str]) -> bytes:
-    """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home folder."""
+    """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home directory."""
     with _named(path):
         with open(expand_home(path), "rb") as file:
             content = _unpacked(_bounded(file))
@@ -137,7 +137,7 @@ def _from_streams(packed: bytes, new_decompressor: Callable[[], Any]) -> bytes:
 
 def _from_zip(packed: bytes) -> bytes:
     with zipfile.ZipFile(io.BytesIO(packed)) as archive:
-        # The Finder of macOS adds a folder of its own.
+        # The Finder of macOS adds a directory of its own.
         names = [name for name in archive.namelist() if not name.endswith("/") and not name.startswith("__MACOSX/")]
         if len(names) != 1:
             raise ValueError(f"is a zip archive of {len(names)} files; unpack it, or save a workbook as CSV")

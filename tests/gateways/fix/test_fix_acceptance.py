@@ -12,7 +12,7 @@ from matchengine.gateways.fix.messages import FIELDS, ORDERS, SESSION
 from matchengine.gateways.fix.times import format_time
 
 START = 1_800_000_000 * SECOND
-PATIENCE_S = 60
+TIMEOUT_S = 60
 #: Checksum, length and times, which every run has anew.
 VOLATILE = {9, 10, 52, 60, 122}
 
@@ -85,7 +85,7 @@ class Script:
             session.output.clear()
 
     def wait(self, name, check):
-        for _ in range(PATIENCE_S):
+        for _ in range(TIMEOUT_S):
             if check():
                 return
             self.now += SECOND

@@ -47,17 +47,24 @@ def signed_request(method, path, key, **values):
 class RunningGateway:
     """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
 
-    def __init__(self, folder, addresses):
-        self.folder = folder
+    def __init__(self, directory, addresses):
+        self.directory = directory
         self.address = free_addresses(1)[0]
         self.base = f"http://{self.address}"
         self._addresses = addresses
         self._process = None
 
     def start(self):
-        options = ["--addresses", ",".join(self._addresses), "--listen", self.address, "--keys", self.folder / "keys"]
+        options = [
+            "--addresses",
+            ",".join(self._addresses),
+            "--listen",
+            self.address,
+            "--keys",
+            self.directory / "keys",
+        ]
         command = [sys.executable, "-m", "matchengine.cli.main", "web", *map(str, options)]
-        with (self.folder / "web.log").open("ab") as log:
+        with (self.directory / "web.log").open("ab") as log:
             self._process = subprocess.Popen(command, env=ENVIRONMENT, stderr=log)
 
     def stop(self):
@@ -69,7 +76,7 @@ class RunningGateway:
         self._process.wait()
 
     def key(self, account):
-        return issue_key(self.folder / "keys", account)
+        return issue_key(self.directory / "keys", account)
 
     def get(self, path):
         """The answer to a request without a signature; None if the gateway is not there."""
@@ -94,10 +101,10 @@ class RunningGateway:
 
 
 @contextlib.asynccontextmanager
-async def running_market(folder, nodes=3):
+async def running_market(directory, nodes=3):
     """Some nodes with two instruments, and a gateway."""
-    cluster = LocalCluster(nodes, folder)
-    gateway = RunningGateway(folder, cluster.addresses)
+    cluster = LocalCluster(nodes, directory)
+    gateway = RunningGateway(directory, cluster.addresses)
     gateway.start()
     try:
         await cluster.start()

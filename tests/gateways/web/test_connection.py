@@ -151,12 +151,12 @@ class AccountEvents(SharedFeed):
         return 0
 
 
-async def subscribing(folder, feed):
+async def subscribing(directory, feed):
     """A client that has asked for the events of account 7, and the text of its request."""
-    key = issue_key(folder / "keys", 7)
+    key = issue_key(directory / "keys", 7)
     values = {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
     values["signature"] = sign(key.secret, payloads_of(values)[0])
-    settings = SimpleNamespace(keys=KeyFile(folder / "keys"))
+    settings = SimpleNamespace(keys=KeyFile(directory / "keys"))
     gateway = SimpleNamespace(
         settings=settings, feed_of=lambda _call: feed, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
     )

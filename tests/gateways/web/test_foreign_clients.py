@@ -13,7 +13,7 @@ from matchengine.venue.client.exchange import SELL, ExchangeClient
 pytestmark = pytest.mark.integration
 
 DAYS = {"ccxt_day.py": 7, "binance_day.py": 8}
-PATIENCE_S = 240
+TIMEOUT_S = 240
 
 
 async def begin(script, gateway, account):
@@ -43,8 +43,8 @@ async def buy_as_the_page_shows(cluster, gateway):
         assert printed.count(b"'price': '100.05', 'qty': '10'") == 1, printed
 
 
-async def trade(folder):
-    async with running_market(folder) as (cluster, gateway), asyncio.timeout(PATIENCE_S):
+async def trade(directory):
+    async with running_market(directory) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]
         calls = [await day.stdout.readline() for day in days]
         if calls == [b"kill the leader\n"] * len(days):
@@ -57,7 +57,7 @@ async def trade(folder):
         await cluster.caught_up(victim)
         assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
         assert gateway.stop() == 0
-        log = (folder / "web.log").read_text()
+        log = (directory / "web.log").read_text()
         assert "Traceback" not in log
         assert "signature" not in log
 

@@ -80,10 +80,10 @@ def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(m
 
 
 def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
-    indexes, patiences_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
+    indexes, timeouts_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
 
-    async def look(_admin, _addresses, patience_s, **_options):
-        patiences_s.append(patience_s)
+    async def look(_admin, _addresses, timeout_s, **_options):
+        timeouts_s.append(timeout_s)
         return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
 
     async def use():
@@ -94,4 +94,4 @@ def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkey
 
     monkeypatch.setattr(cluster_watch, "look", look)
     asyncio.run(use())
-    assert patiences_s == [1, 1, 1, 0, 0, 1]
+    assert timeouts_s == [1, 1, 1, 0, 0, 1]

@@ -81,7 +81,7 @@ def use(method, gateway, **values):
     ],
 )
 def test_a_command_does_not_wait_for_the_feed(monkeypatch, method, kind, values):
-    monkeypatch.setattr(shared_feed, "_PATIENCE_S", 0)
+    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
     gateway = Gateway([report("5", "4", "4") if method is amend else report("4", "0", "4")])
     answer = use(method, gateway, **values)
     found = answer["amendedOrder"] if method is amend else answer[0] if method is cancel_all else answer
@@ -89,7 +89,7 @@ def test_a_command_does_not_wait_for_the_feed(monkeypatch, method, kind, values)
 
 
 def test_an_open_order_is_told_although_the_feed_is_interrupted(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_PATIENCE_S", 0)
+    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
     (listed,) = use(open_orders, Gateway([]))
     found = use(status, Gateway([]), origClientOrderId="a")
     assert (found["status"], found["executedQty"], found["origQty"]) == ("PARTIALLY_FILLED", "4", "10")
@@ -97,7 +97,7 @@ def test_an_open_order_is_told_although_the_feed_is_interrupted(monkeypatch):
 
 
 def test_the_quantity_of_an_order_that_has_ended_is_not_guessed(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_PATIENCE_S", 0)
+    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
 
     async def order(_reader, **_name):
         return pb.OrderResponse(leaves_qty="0", cum_qty="4", ord_status="4", **OPEN)
@@ -128,7 +128,7 @@ def test_a_replacement_has_one_time_limit_for_both_commands():
 
 
 def test_half_a_pair_that_has_traded_is_not_told_as_rejected(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_PATIENCE_S", 0)
+    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
     gateway = Gateway([report("4", "0", "4")])
 
     async def order(order_id=0, **_name):

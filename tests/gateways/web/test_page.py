@@ -15,7 +15,7 @@ pytestmark = pytest.mark.integration
 #: The browser must not look for anything outside.
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync"]  # fmt: skip
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 #: Whether a plot has a point in a colour that the page has now.  Points that are partly transparent have it roughly.
 HAS_COLOUR = """([plot, name]) => {
   const canvas = document.querySelector(`#${plot} .uplot canvas`);
@@ -49,7 +49,7 @@ async def open_page(path, address):
     async with async_playwright() as tools:
         browser = await tools.chromium.launch(executable_path=path, args=FLAGS)
         page = await browser.new_page(viewport={"width": 390, "height": 844})
-        page.set_default_timeout(PATIENCE_MS)
+        page.set_default_timeout(TIMEOUT_MS)
         errors = []
         page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
         page.on("pageerror", lambda error: errors.append(str(error)))
@@ -110,9 +110,9 @@ async def buy_at_market(page, client):
         await has(page, "#fills tr", price)
 
 
-async def use(folder, path):
+async def use(directory, path):
     async with (
-        running_market(folder) as (cluster, gateway),
+        running_market(directory) as (cluster, gateway),
         ExchangeClient(cluster.addresses, account=1) as client,
         open_page(path, gateway.base) as (page, errors),
     ):
@@ -187,8 +187,8 @@ class Relay:
             passing.cancel()
 
 
-async def click_once(folder, path):
-    async with running_market(folder, nodes=1) as (cluster, gateway), ExchangeClient(cluster.addresses) as client:
+async def click_once(directory, path):
+    async with running_market(directory, nodes=1) as (cluster, gateway), ExchangeClient(cluster.addresses) as client:
         await client.add_instrument("A@B", "0.01", "1")
         await client.set_rules("A@B", positions=True)
         await client.new_order("A@B", SELL, "10", "100.00", cl_ord_id=1)

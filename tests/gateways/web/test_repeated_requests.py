@@ -51,10 +51,10 @@ async def offer(addresses):
 
 
 @asynccontextmanager
-async def another_gateway(folder, addresses):
+async def another_gateway(directory, addresses):
     """In this process, which saves the start of one."""
-    other = RunningGateway(folder, addresses)
-    async with serving(Settings(addresses, KeyFile(folder / "keys")), listen(other.address)):
+    other = RunningGateway(directory, addresses)
+    async with serving(Settings(addresses, KeyFile(directory / "keys")), listen(other.address)):
         yield other
 
 
@@ -229,7 +229,7 @@ async def upgrade(trader, cluster):
 
 
 async def has_logged(gateway, text):
-    return text in (gateway.folder / "web.log").read_text()
+    return text in (gateway.directory / "web.log").read_text()
 
 
 async def replace(trader, cluster, data_dir):

@@ -47,7 +47,7 @@ def test_a_feed_goes_on_after_a_failure_and_tells_when_it_is_current(monkeypatch
         feed.go.set()
         await asyncio.wait_for(waiting, 10)
         assert feed.sequence == 5
-        monkeypatch.setattr(feeds, "_PATIENCE_S", 0)
+        monkeypatch.setattr(feeds, "_TIMEOUT_S", 0)
         feed.now = 6
         with pytest.raises(ApiError, match="Timeout"):
             await feed.catch_up()
@@ -163,7 +163,7 @@ def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch
 def test_a_feed_that_is_not_kept_stays_longer_if_it_was_slow_to_begin(monkeypatch):
     monkeypatch.setattr(feeds, "_LINGER_S", 0)
     monkeypatch.setattr(feeds, "_LINGER_FACTOR", 10**6)
-    monkeypatch.setattr(feeds, "_PATIENCE_S", 0.002)
+    monkeypatch.setattr(feeds, "_TIMEOUT_S", 0.002)
 
     async def use():
         books = SharedFeeds(Counted, most=3, are_kept=False)

@@ -76,8 +76,12 @@ def test_frames_do_not_overtake_what_waits_in_the_transport():
 def test_clients_that_read_late_get_large_rounds_in_order(tmp_path, monkeypatch, runner, has_tls):
     scheme, certificate, trust = "ws", None, None
     if has_tls:
-        folder = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
-        scheme, certificate, trust = "wss", server.certificate_in(str(folder)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        directory = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
+        scheme, certificate, trust = (
+            "wss",
+            server.certificate_in(str(directory)),
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
+        )
         trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
     make_server = server._server
     monkeypatch.setattr(server, "_server", lambda gateway, _none: make_server(gateway, certificate))

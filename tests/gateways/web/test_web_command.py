@@ -45,7 +45,7 @@ def test_a_printed_key_is_in_the_file(tmp_path, capsys):
 
 
 def test_the_file_of_a_key_is_told(tmp_path, capsys, monkeypatch):
-    """A gateway that was started in another folder does not know the key."""
+    """A gateway that was started in another directory does not know the key."""
     monkeypatch.chdir(tmp_path)
     assert main(["access", "key", "7"]) == Exit.OK
     assert str(tmp_path / "web-keys.json") in capsys.readouterr().out
@@ -77,7 +77,7 @@ def test_sigterm_ends_a_gateway_with_0_as_soon_as_its_port_is_open(tmp_path):
 
 
 def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outcome(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(server, "_PATIENCE_S", 0)
+    monkeypatch.setattr(server, "_TIMEOUT_S", 0)
     client = RunningGateway(tmp_path, [])
 
     async def use():

@@ -74,19 +74,19 @@ def test_a_new_feed_begins_where_the_nodes_remember_without_a_warning(caplog):
     assert not caplog.text
 
 
-@pytest.mark.parametrize("under_way", [0, 1])
-def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_under_way(tmp_path, under_way):
+@pytest.mark.parametrize("in_flight", [0, 1])
+def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
     async def use():
         feed = AccountFeed(reader_of(accepted(1), pb.ReportsResponse(gap=True, sequence=8), accepted(9)))
         client, _ = await subscribing(tmp_path, feed)
         await finish(client)
-        for _ in range(under_way):
+        for _ in range(in_flight):
             await client.received('{"id": "before", "method": "ping"}')
         await feed.follow()
         await client.received('{"id": "after", "method": "ping"}')
         await turns()
         told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
-        assert told == ["executionReport", "eventStreamTerminated", *["before"] * under_way]
+        assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
         assert client._socket.closed == (1013, "feed of account 7 has a gap")
 
     asyncio.run(use())

@@ -176,7 +176,7 @@ async def lose_the_session(cluster, gateway):
 async def die(cluster, gateway):
     """Another gateway knows the same orders and fills."""
     gateway.kill()
-    other = RunningGateway(gateway.folder, cluster.addresses)
+    other = RunningGateway(gateway.directory, cluster.addresses)
     other.start()
     try:
         await cluster.until("the other gateway answers", other.answers)

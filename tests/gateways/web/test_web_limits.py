@@ -22,13 +22,13 @@ from matchengine.v1 import exchange_pb2 as pb
 
 def test_clients_without_a_key_leave_places_for_accounts():
     async def fill(limiter):
-        async with AsyncExitStack() as under_way:
+        async with AsyncExitStack() as in_flight:
             for clients, full in (("aaa", "2 for a"), ("bbccdde", "8 for clients w"), ("112233445", "16 for all")):
                 *admitted, refused = (limiter.admitted(name, 1, is_signed=name.isdigit()) for name in clients)
                 for request in admitted:
-                    await under_way.enter_async_context(request)
+                    await in_flight.enter_async_context(request)
                 with pytest.raises(ApiError, match=full):
-                    await under_way.enter_async_context(refused)
+                    await in_flight.enter_async_context(refused)
 
     limiter = RequestLimiter(WebLimits(max_requests=16))
     for _ in range(2):

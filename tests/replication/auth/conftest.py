@@ -30,15 +30,15 @@ def fill(authority):
 
 @pytest.fixture(scope="session")
 def certificates(authority_module, tmp_path_factory):
-    """A folder with ``ours``, ``theirs`` and ``ended``; tests must not change it."""
-    folder = tmp_path_factory.mktemp("certificates")
+    """A directory with ``ours``, ``theirs`` and ``ended``; tests must not change it."""
+    directory = tmp_path_factory.mktemp("certificates")
     for name in ("ours", "theirs"):
-        fill(authority_module.found_authority(folder / name, 30))
+        fill(authority_module.found_authority(directory / name, 30))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(authority_module, "_EARLIER", timedelta(days=5))
-        ours = authority_module.Authority(folder / "ours")
+        ours = authority_module.Authority(directory / "ours")
         ours.issue(Identity(AccessRole.ADMIN, "ended"), (), -1)
-    return folder
+    return directory
 
 
 @pytest.fixture(params=["matchengine", "hashicorp"])

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from decimal import Decimal, InvalidOperation
 
 from google.protobuf.message import Message
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 
 from matchengine import SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
@@ -30,10 +30,10 @@ class SecretMarket:
         self.certificates, self.address, self.ada = certificates, address, ada
 
     def client(self, name, **more):
-        return ExchangeClient(self.address, account=TOMS, tls=self.certificates / name, timeout_s=PATIENCE_S, **more)
+        return ExchangeClient(self.address, account=TOMS, tls=self.certificates / name, timeout_s=TIMEOUT_S, **more)
 
     def reader(self, name, **more):
-        return ExchangeReader(self.address, account=TOMS, tls=self.certificates / name, timeout_s=PATIENCE_S, **more)
+        return ExchangeReader(self.address, account=TOMS, tls=self.certificates / name, timeout_s=TIMEOUT_S, **more)
 
     async def add(self, symbol):
         """List an instrument with an iceberg at 100, a stop order that a trade triggers, and one that waits on."""
@@ -46,14 +46,14 @@ class SecretMarket:
 
 
 @asynccontextmanager
-async def secret_market(certificates, folder):
+async def secret_market(certificates, directory):
     """With the instrument ACME; tom and eve are granted their accounts."""
     ours, (address, order_entry) = certificates / "ours", free_addresses(2)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=ours / "a", order_entry=order_entry)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=ours / "a", order_entry=order_entry)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
     await node.start()
     try:
-        async with ExchangeClient(address, account=EVES, tls=ours / "ada", timeout_s=PATIENCE_S) as ada:
+        async with ExchangeClient(address, account=EVES, tls=ours / "ada", timeout_s=TIMEOUT_S) as ada:
             market = SecretMarket(ours, address, ada)
             await ada.grant("tom", [(TOMS, TOMS)])
             await ada.grant("eve", [(EVES, EVES)])

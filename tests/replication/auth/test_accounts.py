@@ -11,14 +11,14 @@ from itertools import groupby, product
 
 import grpc
 import pytest
-from library_nodes import PATIENCE_S, TIMING
+from library_nodes import TIMEOUT_S, TIMING
 
 from matchengine import ExchangeClient, ExchangeReader, RefusedError
 from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.main import main as command_line
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.grants import LAST_ACCOUNT
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role
 from matchengine.replication.config import NodeConfig
@@ -41,8 +41,8 @@ SERVICES = pb.DESCRIPTOR.services_by_name
 class Exchange:
     """Nodes with certificates, and clients by name."""
 
-    def __init__(self, certificates, folder, ids=IDS):
-        self.certificates, self.folder = certificates / "ours", folder
+    def __init__(self, certificates, directory, ids=IDS):
+        self.certificates, self.directory = certificates / "ours", directory
         self.members = dict(zip(ids, free_addresses(len(ids)), strict=True))
         self.nodes = {}
 
@@ -50,7 +50,7 @@ class Exchange:
     async def running(self):
         for name, address in self.members.items():
             tls = self.certificates / name
-            config = NodeConfig(name, address, str(self.folder / name), timing=TIMING, members=self.members, tls=tls)
+            config = NodeConfig(name, address, str(self.directory / name), timing=TIMING, members=self.members, tls=tls)
             self.nodes[name] = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
         await asyncio.gather(*(node.start() for node in self.nodes.values()))
         try:
@@ -60,11 +60,11 @@ class Exchange:
 
     def client(self, name, **more):
         tls = self.certificates / name
-        return ExchangeClient(list(self.members.values()), tls=tls, timeout_s=PATIENCE_S, **more)
+        return ExchangeClient(list(self.members.values()), tls=tls, timeout_s=TIMEOUT_S, **more)
 
     def reader(self, name, node, **more):
         """Reads from one node only."""
-        return ExchangeReader([self.members[node]], tls=self.certificates / name, timeout_s=PATIENCE_S, **more)
+        return ExchangeReader([self.members[node]], tls=self.certificates / name, timeout_s=TIMEOUT_S, **more)
 
 
 async def ordered(client, cl_ord_id):
@@ -111,7 +111,7 @@ def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificat
 
 
 def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
-    """No order of the trader is executed behind the revocation, however long it was under way."""
+    """No order of the trader is executed behind the revocation, however long it was in flight."""
     exchange = Exchange(certificates, tmp_path)
     placed = []
 
@@ -263,7 +263,7 @@ def test_every_method_with_an_account_refuses_the_trader_of_another(certificates
             request.cl_ord_id = 1
         kind = channel.unary_stream if method.server_streaming else channel.unary_unary
         response = getattr(pb, method.output_type.name)
-        call = kind(path, type(request).SerializeToString, response.FromString)(request, timeout=PATIENCE_S)
+        call = kind(path, type(request).SerializeToString, response.FromString)(request, timeout=TIMEOUT_S)
         try:
             await (call.read() if method.server_streaming else call)
         except grpc.aio.AioRpcError as error:
@@ -289,7 +289,7 @@ def test_every_method_with_an_account_refuses_the_trader_of_another(certificates
             await ada.grant("eve", [(0, 6), (8, 9)])
             codes = {}
             for name, trader in product(("tom", "eve", "ada"), ("", "tom", "eve")):
-                channel = service_channel(exchange.members["a"], TlsFolder(exchange.certificates / name))
+                channel = service_channel(exchange.members["a"], TlsDirectory(exchange.certificates / name))
                 async with channel:
                     codes[name, trader] = {await asked(channel, *each, trader) for each in METHODS.items()}
             return codes

@@ -7,14 +7,14 @@ import os
 import pytest
 
 from matchengine.errors import RefusedError
-from matchengine.replication.auth.folder import read_credentials
+from matchengine.replication.auth.directory import read_credentials
 from matchengine.replication.auth.identity import AccessRole, Identity
 
 NODE = Identity(AccessRole.NODE, "a")
 
 
 @pytest.fixture
-def folder(authority_module, tmp_path):
+def directory(authority_module, tmp_path):
     """An authority with the certificate of one node."""
     authority_module.found_authority(tmp_path, 30).issue(NODE, (), 30)
     return tmp_path
@@ -22,7 +22,7 @@ def folder(authority_module, tmp_path):
 
 #: `ca.crt` of the authority and of the node, then `ca.key`.
 @pytest.mark.parametrize("written", range(3))
-def test_after_an_interrupted_renewal_the_earlier_authority_signs(authority_module, folder, monkeypatch, written):
+def test_after_an_interrupted_renewal_the_earlier_authority_signs(authority_module, directory, monkeypatch, written):
     write, left = authority_module._write, iter(range(written))
 
     def interrupted(*file, **mode):
@@ -30,32 +30,32 @@ def test_after_an_interrupted_renewal_the_earlier_authority_signs(authority_modu
             raise KeyboardInterrupt
         write(*file, **mode)
 
-    before = authority_module.Authority(folder)
+    before = authority_module.Authority(directory)
     monkeypatch.setattr(authority_module, "_write", interrupted)
     with pytest.raises(KeyboardInterrupt):
-        authority_module.found_authority(folder, 30, renew=True)
+        authority_module.found_authority(directory, 30, renew=True)
     monkeypatch.undo()
-    found = authority_module.Authority(folder)
+    found = authority_module.Authority(directory)
     assert found.current == before.current
     assert read_credentials(found.issue(NODE, (), 30)).identity == NODE
     if written:
         with pytest.raises(RefusedError, match="was interrupted; repeat it"):
             found.retire()
-    again = authority_module.found_authority(folder, 30, renew=True)
+    again = authority_module.found_authority(directory, 30, renew=True)
     again.issue(NODE, (), 30)
     assert again.retire() == 1 + bool(written)
-    assert read_credentials(folder / "a").identity == NODE
+    assert read_credentials(directory / "a").identity == NODE
 
 
-def test_an_authority_whose_key_is_another_signs_nothing_and_can_be_replaced(authority_module, folder, tmp_path):
-    earlier = (folder / "a" / "tls.crt").read_bytes()
+def test_an_authority_whose_key_is_another_signs_nothing_and_can_be_replaced(authority_module, directory, tmp_path):
+    earlier = (directory / "a" / "tls.crt").read_bytes()
     authority_module.found_authority(tmp_path / "other", 30)
-    (tmp_path / "other" / "ca.key").replace(folder / "ca.key")
+    (tmp_path / "other" / "ca.key").replace(directory / "ca.key")
     with pytest.raises(RefusedError, match=r"ca\.key fits no certificate in .+ca\.crt; .+ --renew"):
-        authority_module.Authority(folder)
-    assert (folder / "a" / "tls.crt").read_bytes() == earlier
-    authority_module.found_authority(folder, 30, renew=True)
-    assert read_credentials(folder / "a").identity == NODE
+        authority_module.Authority(directory)
+    assert (directory / "a" / "tls.crt").read_bytes() == earlier
+    authority_module.found_authority(directory, 30, renew=True)
+    assert read_credentials(directory / "a").identity == NODE
 
 
 def test_each_file_is_durable_before_the_next_is_written(authority_module, tmp_path, monkeypatch):
@@ -74,6 +74,6 @@ def test_each_file_is_durable_before_the_next_is_written(authority_module, tmp_p
         ("nodes.matchengine", "::1"),
     ],
 )
-def test_a_client_that_listens_cannot_pass_for_a_node(authority_module, folder, name, host):
+def test_a_client_that_listens_cannot_pass_for_a_node(authority_module, directory, name, host):
     with pytest.raises(ValueError, match="could stand for a node"):
-        authority_module.Authority(folder).issue(Identity(AccessRole.VIEWER, name), (host,), 30)
+        authority_module.Authority(directory).issue(Identity(AccessRole.VIEWER, name), (host,), 30)

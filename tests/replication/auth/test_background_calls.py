@@ -19,10 +19,10 @@ from matchengine.venue.exchange_machine import RecordedExchange
 
 
 @asynccontextmanager
-async def busy_node(folder, tls="", client_tls="", **settings):
+async def busy_node(directory, tls="", client_tls="", **settings):
     """A node whose loop is taken by one client, and the queue of clients whose calls have gone first."""
     (address,) = free_addresses(1)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=tls, **settings)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=tls, **settings)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
     await node.start()
     try:

@@ -22,7 +22,7 @@ from matchengine.cluster.processes import free_addresses
 
 @pytest.fixture
 def cert(authority_module, tmp_path, monkeypatch, capsys):
-    """Runs ``matchengine cert`` in an empty folder: the exit code, and what it prints."""
+    """Runs ``matchengine cert`` in an empty directory: the exit code, and what it prints."""
     monkeypatch.chdir(tmp_path)
 
     def run(line):
@@ -107,7 +107,7 @@ def test_openssl_accepts_them_for_what_they_are_for(cert):
         ("client bob --role viewer --days 0", 2, "--days: 0 is not a whole number from 1"),
         ("show other", 1, "other has no certificate"),
         ("check nowhere --tls certs/alice", 2, "address: 'nowhere' is not of the form host:port"),
-        ("check 127.0.0.1:1", 2, "tls: there is no certificate to show; give its folder (option --tls)"),
+        ("check 127.0.0.1:1", 2, "tls: there is no certificate to show; give its directory (option --tls)"),
         ("check 127.0.0.1:1 --tls certs/alice", 3, "nothing answers at 127.0.0.1:1: Connection refused"),
     ],
 )

@@ -1,4 +1,4 @@
-"""The calls of one client are limited, in a second and under way, and no other client notices it."""
+"""The calls of one client are limited, in a second and in flight, and no other client notices it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from matchengine.replication.admission.call_limits import CallLimits
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.admission.client_rate import ClientRate
 from matchengine.replication.admission.session_limit import SessionLimit
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.sessions import SessionMachine
@@ -60,7 +60,7 @@ def test_clients_that_keep_to_their_rate_are_forgotten(monkeypatch):
 def test_calls_are_counted_until_they_end():
     limits = CallLimits(0, 2)
     assert [limits.begin("tom"), limits.begin("tom"), limits.begin("eve")] == [0.0] * 3
-    with pytest.raises(BusyError, match="open calls: tom has 2 under way, the limit for one client"):
+    with pytest.raises(BusyError, match="open calls: tom has 2 in flight, the limit for one client"):
         limits.begin("tom")
     limits.end("tom")
     assert limits.begin("tom") == 0.0
@@ -73,7 +73,7 @@ def test_requests_without_an_answer_are_counted_by_their_size():
     limits = CallLimits(0, 0, 100)
     limits.begin("tom")  # a stream, which counts its requests itself
     limits.begin("tom", 90)
-    with pytest.raises(BusyError, match="memory: tom has requests of 0 MiB under way, the limit for one client"):
+    with pytest.raises(BusyError, match="memory: tom has requests of 0 MiB in flight, the limit for one client"):
         limits.begin("tom", 11)
     assert limits.begin("eve", 1000) == 0.0  # a single request may be larger than the bound
     limits.end("tom", 90)
@@ -92,10 +92,10 @@ async def called(channel):
     return grpc.StatusCode.OK, ""
 
 
-async def judge(folder, tls, first, second, **limits):
+async def judge(directory, tls, first, second, **limits):
     """What a client gets for thirty calls beside an open stream, and then another client for one."""
     (address,) = free_addresses(1)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=tls, **limits)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=tls, **limits)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
     await node.start()
     try:
@@ -111,11 +111,11 @@ async def judge(folder, tls, first, second, **limits):
 @pytest.mark.parametrize("is_secure", [False, True])
 def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tmp_path, monkeypatch):
     """Without certificates, each connection is a client."""
-    monkeypatch.setattr(client_rate, "_PATIENCE_S", 0.0)
+    monkeypatch.setattr(client_rate, "_TIMEOUT_S", 0.0)
     tls, first, second = "", None, None
     if is_secure:
         ours = request.getfixturevalue("certificates") / "ours"
-        tls, first, second = ours / "a", TlsFolder(ours / "tom"), TlsFolder(ours / "eve")
+        tls, first, second = ours / "a", TlsDirectory(ours / "tom"), TlsDirectory(ours / "eve")
     settings = {"client_calls": 1} if limit == "calls" else {"client_calls": 0, "client_open_calls": 1}
     loud, quiet = asyncio.run(judge(tmp_path, tls, first, second, **settings))
     refused = [text for code, text in loud if code is BUSY]
@@ -127,7 +127,7 @@ def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tm
 
 def test_nodes_have_no_limit(certificates, tmp_path):
     ours = certificates / "ours"
-    node = TlsFolder(ours / "b")
+    node = TlsDirectory(ours / "b")
     settings = {"client_calls": 1, "client_open_calls": 1}
     calls, _ = asyncio.run(judge(tmp_path, ours / "a", node, node, **settings))
     assert {code for code, _ in calls} == {grpc.StatusCode.OK}

@@ -10,13 +10,13 @@ import sys
 
 import grpc
 import pytest
-from library_nodes import PATIENCE_S, Cluster, Words
+from library_nodes import TIMEOUT_S, Cluster, Words
 
 from matchengine import MachineClient, Node, NodeConfig, NoLeaderError, SessionRefusedError
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.auth import folder as folder_module
+from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import probe
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.transport.grpc_endpoints import peer_channel
 from matchengine.replication.transport.wire import make_header
@@ -29,8 +29,8 @@ IDS = ("a", "b", "c")
 class TlsCluster(Cluster):
     """Each node has the certificate for its id."""
 
-    def __init__(self, folder, certificates):
-        super().__init__(folder, IDS)
+    def __init__(self, directory, certificates):
+        super().__init__(directory, IDS)
         self.certificates = certificates
 
     def make(self, name, machine=None, **more):
@@ -42,7 +42,7 @@ class TlsCluster(Cluster):
 
 @pytest.fixture
 def look_always(monkeypatch):
-    monkeypatch.setattr(folder_module, "_LOOK_S", 0)
+    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
 
 
 @pytest.fixture
@@ -55,8 +55,8 @@ async def restart(cluster, name):
     """Returns when the others have accepted the node again, and it them."""
     await cluster.nodes[name].stop()
     await cluster.start(name)
-    folder, here = cluster.certificates / "tom", [cluster.members[name]]
-    async with MachineClient(Words, here, tls=folder, timeout_s=PATIENCE_S) as client:
+    directory, here = cluster.certificates / "tom", [cluster.members[name]]
+    async with MachineClient(Words, here, tls=directory, timeout_s=TIMEOUT_S) as client:
         await client.query(Words.count, "word")
 
 
@@ -67,7 +67,7 @@ def test_the_authority_is_replaced_while_clients_trade(own_certificates, authori
         cluster = TlsCluster(tmp_path, own_certificates)
         await cluster.start()
         try:
-            async with cluster.client("tom", timeout_s=PATIENCE_S) as client:
+            async with cluster.client("tom", timeout_s=TIMEOUT_S) as client:
                 count = 0
 
                 async def trade(commands):
@@ -106,7 +106,7 @@ async def asked(channel, sender):
     request = pb.RequestVoteRequest(rpc_header=make_header(sender, "127.0.0.1:1"), term=9**9, candidate=b"127.0.0.1:1")
     async with channel:
         try:
-            await RaftTransportStub(channel).RequestVote(request, timeout=PATIENCE_S)
+            await RaftTransportStub(channel).RequestVote(request, timeout=TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
             return error.code(), error.details()
     return grpc.StatusCode.OK, ""
@@ -115,7 +115,7 @@ async def asked(channel, sender):
 def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificates, tmp_path):
     async def main():
         cluster = TlsCluster(tmp_path, certificates / "ours")
-        own = TlsFolder(certificates / "ours" / "b")
+        own = TlsDirectory(certificates / "ours" / "b")
         async with cluster.make("a"):
             address = cluster.members["a"]
             code, text = await asked(peer_channel(address, 1, own, "a"), "c")
@@ -135,7 +135,7 @@ def test_each_message_of_a_pipeline_has_the_id_of_the_certificate(certificates, 
     async def main():
         cluster = TlsCluster(tmp_path, certificates / "ours")
         async with cluster.make("a"):
-            channel = peer_channel(cluster.members["a"], 1, TlsFolder(certificates / "ours" / "b"), "a")
+            channel = peer_channel(cluster.members["a"], 1, TlsDirectory(certificates / "ours" / "b"), "a")
             async with channel:
                 stream = RaftTransportStub(channel).AppendEntriesPipeline()
                 for sender in ("b", "c"):
@@ -160,7 +160,7 @@ def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certificates, 
         async with cluster.make("a"), cluster.make("b"):
             await cluster.leader()
             with pytest.raises(SessionRefusedError, match="Sessions/Open needs the role trader; this is viewer vera"):
-                await cluster.client("vera", timeout_s=PATIENCE_S).open()
+                await cluster.client("vera", timeout_s=TIMEOUT_S).open()
 
     asyncio.run(main())
 
@@ -170,11 +170,11 @@ def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path)
         async with Node(
             NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=certificates / "ours" / "a"), Words()
         ):
-            for folder, reason in (
+            for directory, reason in (
                 ("", "talks TLS, and this client has no certificate"),
                 (certificates / "theirs" / "tom", "certificate of the node at .* is not accepted"),
             ):
-                client = MachineClient(Words, [address], tls=folder, timeout_s=0.5)
+                client = MachineClient(Words, [address], tls=directory, timeout_s=0.5)
                 with pytest.raises(NoLeaderError, match=reason):
                     await client.open()
                 with pytest.raises(NoLeaderError, match=reason):
@@ -192,5 +192,5 @@ def test_a_node_that_hangs_is_not_taken_for_one_without_tls(certificates, monkey
     monkeypatch.setattr(probe, "_SHORT_S", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        for folder in ("", str(certificates / "ours" / "tom")):
-            assert probe.explain_silence(address, folder) == ""
+        for directory in ("", str(certificates / "ours" / "tom")):
+            assert probe.explain_silence(address, directory) == ""

@@ -13,15 +13,15 @@ import pytest
 from engine_nodes import Nodes, until
 from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2_grpc import HealthStub
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 
 from matchengine import BUY, ExchangeClient, NodeConfig, UnknownOutcomeError
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
+from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import expiry
-from matchengine.replication.auth import folder as folder_module
 from matchengine.replication.auth.contexts import client_context
-from matchengine.replication.auth.folder import CERTIFICATE, TlsFolder, read_credentials
+from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, read_credentials
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.order_frames import (
@@ -43,8 +43,8 @@ TOM, NODE = Identity(AccessRole.ADMIN, "tom"), Identity(AccessRole.NODE, "a")
 @pytest.fixture
 def authority(authority_module, tmp_path, monkeypatch):
     """Good for 400 days, and the certificates of tom and node a for 100."""
-    monkeypatch.setattr(folder_module, "_LOOK_S", 0)
-    folder_module._log_once.cache_clear()
+    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
+    directory_module._log_once.cache_clear()
     found = authority_module.found_authority(tmp_path / "certs", 400)
     for identity in (TOM, NODE):
         found.issue(identity, (), 100)
@@ -65,14 +65,14 @@ def go_to_day(monkeypatch):
 @contextlib.asynccontextmanager
 async def running(authority, **settings):
     address, order_entry = free_addresses(2)
-    folder = authority.folder
+    directory = authority.directory
     config = NodeConfig(
-        "a", address, folder.parent / "a", bootstrap=True, tls=folder / "a", order_entry=order_entry, **settings
+        "a", address, directory.parent / "a", bootstrap=True, tls=directory / "a", order_entry=order_entry, **settings
     )
     node = RaftNode(config, SessionMachine(RecordedExchange()), (serve(exchange_services),))
     await node.start()
     try:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await until(lambda: node.is_leader)
             yield node
     finally:
@@ -81,12 +81,12 @@ async def running(authority, **settings):
 
 @pytest.mark.parametrize("days", [1, 36_500])
 def test_the_end_is_read_from_a_certificate_with_a_year_of_two_or_four_digits(authority_module, tmp_path, days):
-    folder = authority_module.found_authority(tmp_path, days).issue(TOM, (), days)
-    assert expiry.end_in_pem((folder / CERTIFICATE).read_bytes()) == read_credentials(folder).ends_at
+    directory = authority_module.found_authority(tmp_path, days).issue(TOM, (), days)
+    assert expiry.end_in_pem((directory / CERTIFICATE).read_bytes()) == read_credentials(directory).ends_at
 
 
 def test_the_owner_is_told_four_weeks_ahead_and_once_a_day(authority, go_to_day, caplog):
-    tls = TlsFolder(authority.folder / "tom")
+    tls = TlsDirectory(authority.directory / "tom")
     told = []
     for day in (71, 73, 73, 101, 373):
         go_to_day(day)
@@ -103,10 +103,12 @@ def test_the_owner_is_told_four_weeks_ahead_and_once_a_day(authority, go_to_day,
 
 def test_of_two_trusted_authorities_the_one_that_has_signed_counts(authority, authority_module):
     ends_at = authority.current.not_valid_after_utc.timestamp()
-    renewed = authority_module.found_authority(authority.folder, 900, renew=True)
-    assert read_credentials(authority.folder / "a").authority_ends_at == ends_at
+    renewed = authority_module.found_authority(authority.directory, 900, renew=True)
+    assert read_credentials(authority.directory / "a").authority_ends_at == ends_at
     renewed.issue(NODE, (), 100)
-    assert read_credentials(authority.folder / "a").authority_ends_at == renewed.current.not_valid_after_utc.timestamp()
+    assert (
+        read_credentials(authority.directory / "a").authority_ends_at == renewed.current.not_valid_after_utc.timestamp()
+    )
 
 
 @pytest.mark.parametrize(
@@ -116,7 +118,7 @@ def test_calls_on_an_open_connection_end_with_either_certificate(authority, go_t
     authority.issue(holder, (), 50)
 
     async def main():
-        tom = TlsFolder(authority.folder / "tom")
+        tom = TlsDirectory(authority.directory / "tom")
         async with running(authority, **engine) as node, service_channel(node.config.address, tom) as channel:
             stream = HealthStub(channel).Watch(HealthCheckRequest())
             await stream.read()
@@ -135,7 +137,7 @@ def test_a_connection_for_orders_ends_with_either_certificate(authority, go_to_d
     authority.issue(holder, (), 50)
 
     async def main():
-        context, frames = client_context(TlsFolder(authority.folder / "tom")), FrameReader(MAX_RESPONSE_LENGTH)
+        context, frames = client_context(TlsDirectory(authority.directory / "tom")), FrameReader(MAX_RESPONSE_LENGTH)
         async with running(authority) as node:
             host, _, port = node.config.order_entry.rpartition(":")
             reader, writer = await asyncio.open_connection(host, int(port), ssl=context, server_hostname=ANY_NODE)
@@ -158,7 +160,7 @@ def test_a_client_that_has_renewed_in_time_goes_on(authority, go_to_day, order_e
     authority.issue(TOM, (), 50)
 
     async def main():
-        tls = authority.folder / "tom"
+        tls = authority.directory / "tom"
         async with (
             running(authority) as node,
             ExchangeClient([node.config.address], tls=tls, account=7, order_entry=order_entry) as tom,
@@ -176,7 +178,7 @@ def test_a_client_that_has_not_renewed_is_told_why_it_gets_no_answer(authority, 
     authority.issue(TOM, (), 50)
 
     async def main():
-        tls = authority.folder / "tom"
+        tls = authority.directory / "tom"
         async with running(authority) as node, ExchangeClient([node.config.address], tls=tls, account=7) as tom:
             await tom.add_instrument("ACME", "0.01", "1")
             go_to_day(51)
@@ -196,9 +198,9 @@ def test_a_leader_whose_certificate_expires_is_replaced_and_returns_with_a_new_o
     async def main():
         nodes = Nodes(tmp_path, "matchengine")
         try:
-            async with asyncio.timeout(PATIENCE_S):
-                a = await nodes.led(tls=authority.folder / "a")
-                others = [await nodes.join(a, name, tls=authority.folder / name) for name in "bc"]
+            async with asyncio.timeout(TIMEOUT_S):
+                a = await nodes.led(tls=authority.directory / "a")
+                others = [await nodes.join(a, name, tls=authority.directory / name) for name in "bc"]
                 for node in others:
                     await node.wait_applied(a.applied)
                 go_to_day(51)

@@ -123,7 +123,7 @@ def test_the_line_ends_when_the_quiet_client_has_left(clock):
     ("gaps", "in_line"),
     [
         ((200, 200, 200, 200), [100, 20, 20, 20]),
-        ((50, 50, 200, 50, 50), [50, 50, 100, 50, 50]),  # one standstill changes nothing
+        ((50, 50, 200, 50, 50), [50, 50, 100, 50, 50]),  # one stall changes nothing
         ((200, 200, 50, 50), [100, 20, 20, 50]),
     ],
 )

@@ -18,7 +18,7 @@ from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.gateways.fix.times import format_time
 from matchengine.replication.auth import expiry
 from matchengine.replication.auth.contexts import server_contexts
-from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY, TlsFolder
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
 
 
@@ -53,11 +53,11 @@ class FixGateway:
         """There is nothing more to send."""
 
 
-async def log_on(address, ours, folder, name):
-    """The type of the answer to a Logon as ``name`` with the certificate in ``folder``, or "" for none."""
+async def log_on(address, ours, directory, name):
+    """The type of the answer to a Logon as ``name`` with the certificate in ``directory``, or "" for none."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(ours / AUTHORITIES)
-    context.load_cert_chain(folder / CERTIFICATE, folder / KEY)
+    context.load_cert_chain(directory / CERTIFICATE, directory / KEY)
     reader, writer = await asyncio.open_connection(*address, ssl=context)
     # With TLS 1.3, a client hears of a refusal only when it reads.
     now = format_time(time.time_ns())
@@ -79,18 +79,18 @@ def listener(authority_module, certificates, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("folder", "name", "answer"),
+    ("directory", "name", "answer"),
     [("ours/tom", "tom", "A"), ("ours/tom", "eve", ""), ("ours/vera", "vera", ""), ("theirs/tom", "tom", "")],
 )
-def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, folder, name, answer):
+def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, directory, name, answer):
     async def run():
         gateway = FixGateway()
-        context = server_contexts(TlsFolder(listener))()
+        context = server_contexts(TlsDirectory(listener))()
         server = await asyncio.get_running_loop().create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context)
         address = server.sockets[0].getsockname()
         try:
             async with asyncio.timeout(30):
-                return await log_on(address, certificates / "ours" / "a", certificates / folder, name)
+                return await log_on(address, certificates / "ours" / "a", certificates / directory, name)
         finally:
             server.close()
 
@@ -99,7 +99,7 @@ def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listen
 
 @pytest.mark.parametrize("holder", ["trader tom", "viewer gateway"])
 def test_a_client_is_logged_out_when_either_certificate_expires(certificates, listener, monkeypatch, holder):
-    gateway, tls = FixGateway(), TlsFolder(listener)
+    gateway, tls = FixGateway(), TlsDirectory(listener)
 
     def expire(_client):
         """As soon as the client is logged on."""

@@ -12,7 +12,7 @@ import pytest
 from matchengine.gateways.fix import gateway as fix_gateway
 from matchengine.replication.auth import handshakes
 from matchengine.replication.auth.contexts import client_context, server_contexts
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
 from matchengine.replication.auth.identity import ANY_NODE
 
@@ -55,7 +55,7 @@ async def listening(make_protocol):
 
 @pytest.fixture
 def contexts(certificates):
-    return server_contexts(TlsFolder(certificates / "ours" / "a"))
+    return server_contexts(TlsDirectory(certificates / "ours" / "a"))
 
 
 @contextmanager
@@ -74,11 +74,11 @@ async def end_of(client):
         assert await asyncio.get_running_loop().sock_recv(client, 1) == b""
 
 
-async def shake_hands(address, folder, data):
+async def shake_hands(address, directory, data):
     """Connect, and send ``data`` in one piece with the end of the handshake; returns the answer."""
     loop = asyncio.get_running_loop()
     received, sent = ssl.MemoryBIO(), ssl.MemoryBIO()
-    tls = client_context(TlsFolder(folder)).wrap_bio(received, sent, server_hostname=ANY_NODE)
+    tls = client_context(TlsDirectory(directory)).wrap_bio(received, sent, server_hostname=ANY_NODE)
     with socket.create_connection(address) as connection:
         connection.setblocking(False)
 
@@ -149,10 +149,10 @@ def test_a_connection_ends_while_the_files_cannot_be_read(run):
 
 def test_a_fix_gateway_counts_handshakes(certificates, monkeypatch):
     monkeypatch.setattr(fix_gateway, "_MOST_STRANGERS", 1)
-    folder = str(certificates / "ours" / "a")
+    directory = str(certificates / "ours" / "a")
 
     async def scenario():
-        gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=folder))
+        gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=directory))
         async with listening(gateway._make_link) as address:
             with silent(address, 2) as clients:
                 await end_of(clients[0])

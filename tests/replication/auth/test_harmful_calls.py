@@ -36,9 +36,9 @@ MAX_CONCURRENT_STREAMS = b"\0\3"
 
 
 @asynccontextmanager
-async def running_node(folder):
+async def running_node(directory):
     address, order_entry = free_addresses(2)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, order_entry=order_entry)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, order_entry=order_entry)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
     await node.start()
     try:

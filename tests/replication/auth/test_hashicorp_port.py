@@ -8,12 +8,12 @@ import ssl
 from contextlib import ExitStack
 
 import pytest
-from library_nodes import PATIENCE_S, Words
+from library_nodes import TIMEOUT_S, Words
 
 from matchengine import Node, NodeConfig
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.contexts import client_context
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE
 
 CONNECTIONS = 8
@@ -24,14 +24,14 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("00000004000000000
 def at_port(certificates, go_programs, tmp_path):
     """Runs ``use(connect, greet)`` beside a node: the first makes a silent connection, the second one with TLS."""
     (address,) = free_addresses(1)
-    contexts = {name: client_context(TlsFolder(certificates / "ours" / name)) for name in ("tom", "b")}
+    contexts = {name: client_context(TlsDirectory(certificates / "ours" / name)) for name in ("tom", "b")}
     engine = {"engine": "hashicorp", "engine_program": go_programs["go"] / "matchengine-hashicorp"}
     config = NodeConfig(
         "a", address, tmp_path / "a", tls=certificates / "ours" / "a", connections=CONNECTIONS, **engine
     )
 
     def connect():
-        return stack.enter_context(socket.create_connection(tuple(address.split(":")), PATIENCE_S))
+        return stack.enter_context(socket.create_connection(tuple(address.split(":")), TIMEOUT_S))
 
     def greet(session=None, name="tom"):
         context = contexts[name]

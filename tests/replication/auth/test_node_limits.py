@@ -6,7 +6,7 @@ import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import grpc
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.config import NodeConfig
@@ -28,13 +28,13 @@ MEBIBYTE = 2**20
 
 
 @asynccontextmanager
-async def clients(count, folder, services, **limits):
+async def clients(count, directory, services, **limits):
     """A leader, and channels to it: without certificates, each is a client."""
     (address,) = free_addresses(1)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, **limits)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, **limits)
     node, leads = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),)), asyncio.Event()
     node.on_leadership(lambda _: leads.set())
-    async with AsyncExitStack() as stack, asyncio.timeout(PATIENCE_S):
+    async with AsyncExitStack() as stack, asyncio.timeout(TIMEOUT_S):
         await node.start()
         stack.push_async_callback(node.stop)
         await leads.wait()

@@ -11,14 +11,14 @@ from contextlib import asynccontextmanager, suppress
 
 import grpc
 import pytest
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.auth.contexts import client_context, server_contexts
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
@@ -58,13 +58,13 @@ class Market:
 
     def client(self, who, **more):
         tls = self.certificates / who
-        return ExchangeClient([self.address], tls=tls, timeout_s=PATIENCE_S, account=ACCOUNT, **more)
+        return ExchangeClient([self.address], tls=tls, timeout_s=TIMEOUT_S, account=ACCOUNT, **more)
 
     @asynccontextmanager
     async def connect(self, name):
         """Sends a frame of the protocol, and reads the next one."""
         host, _, port = self.order_entry.rpartition(":")
-        context = client_context(TlsFolder(self.certificates / name))
+        context = client_context(TlsDirectory(self.certificates / name))
         reader, writer = await asyncio.open_connection(host, int(port), ssl=context, server_hostname=ANY_NODE)
         frames = FrameReader(MAX_RESPONSE_LENGTH)
 
@@ -167,10 +167,10 @@ def test_nobody_goes_on_with_the_session_of_another(in_market):
 
 @pytest.fixture
 def port(certificates, tmp_path):
-    """The contexts of a port, and the folder with its files, at which it looks again each time."""
-    folder = shutil.copytree(certificates / "ours" / "a", tmp_path / "a")
+    """The contexts of a port, and the directory with its files, at which it looks again each time."""
+    directory = shutil.copytree(certificates / "ours" / "a", tmp_path / "a")
     times = iter(range(0, 1000, 2))
-    return server_contexts(TlsFolder(folder, lambda: next(times))), folder
+    return server_contexts(TlsDirectory(directory, lambda: next(times))), directory
 
 
 def shake_hands(server, client, session=None):
@@ -188,50 +188,50 @@ def shake_hands(server, client, session=None):
 
 
 def test_new_connections_use_the_newest_files(certificates, port):
-    contexts, folder = port
+    contexts, directory = port
 
     def accepted(name):
         with suppress(ssl.SSLError):
-            return bool(shake_hands(contexts(), client_context(TlsFolder(certificates / name / "tom"))))
+            return bool(shake_hands(contexts(), client_context(TlsDirectory(certificates / name / "tom"))))
         return False
 
     assert contexts().num_tickets == 0, "a client could resume a session after the end of its certificate"
     assert (accepted("ours"), accepted("theirs")) == (True, False)
     for file in (certificates / "theirs" / "a").iterdir():
-        shutil.copy(file, folder)
+        shutil.copy(file, directory)
     assert (accepted("ours"), accepted("theirs")) == (False, True)
 
 
 def test_the_last_good_files_stay_in_force_without_grpc(certificates, tmp_path):
     times = iter(range(0, 1000, 2))
     node, tom = (
-        TlsFolder(shutil.copytree(certificates / "ours" / name, tmp_path / name), lambda: next(times))
+        TlsDirectory(shutil.copytree(certificates / "ours" / name, tmp_path / name), lambda: next(times))
         for name in ("a", "tom")
     )
     contexts = server_contexts(node)
-    (node.folder / "tls.key").touch()
+    (node.directory / "tls.key").touch()
     assert node.current, "the port for gRPC has the new files first"
     for tls in (node, tom):
-        shutil.copy(certificates / "ours" / "ada" / "tls.key", tls.folder)
+        shutil.copy(certificates / "ours" / "ada" / "tls.key", tls.directory)
     assert shake_hands(contexts(), client_context(tom)).getpeercert()
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_no_session_is_resumed_whose_authority_is_retired(certificates, port, version, tmp_path):
-    contexts, folder = port
-    client = client_context(TlsFolder(shutil.copytree(certificates / "ours" / "tom", tmp_path / "tom")))
+    contexts, directory = port
+    client = client_context(TlsDirectory(shutil.copytree(certificates / "ours" / "tom", tmp_path / "tom")))
     client.maximum_version = version
     client.check_hostname, client.verify_mode = False, ssl.CERT_NONE
     session = shake_hands(contexts(), client).session
     for file in (certificates / "theirs" / "a").iterdir():
-        shutil.copy(file, folder)
+        shutil.copy(file, directory)
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(contexts(), client, session)
 
 
 def test_the_sessions_of_a_certificate_are_limited_whatever_their_names_and_ports(in_market):
     async def use(market):
-        async with service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel:
+        async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
             stub = SessionsStub(channel)
             calls = [stub.Open(OpenSessionRequest(client_name=f"desk-{n}")) for n in range(20)]
             (opened,) = [await call for call in calls if await call.code() is not grpc.StatusCode.RESOURCE_EXHAUSTED]

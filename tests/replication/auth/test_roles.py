@@ -122,14 +122,14 @@ async def code_of(channel, path, handler, *, is_silent=True):
     return grpc.StatusCode.OK
 
 
-def connect(address, folder: Path, trusted: Path):
-    """A channel with the certificate in ``folder``, which may be none that the library would use."""
-    files = [(folder / name).read_bytes() if folder.name else None for name in ("tls.key", "tls.crt")]
+def connect(address, directory: Path, trusted: Path):
+    """A channel with the certificate in ``directory``, which may be none that the library would use."""
+    files = [(directory / name).read_bytes() if directory.name else None for name in ("tls.key", "tls.crt")]
     credentials = grpc.ssl_channel_credentials((trusted / "ca.crt").read_bytes(), *files)
     return grpc.aio.secure_channel(address, credentials, (("grpc.ssl_target_name_override", ANY_NODE),))
 
 
-async def called(services, certificates, folder, monkeypatch, callers, **engine):
+async def called(services, certificates, directory, monkeypatch, callers, **engine):
     """The status of every method for every caller."""
     found = []
 
@@ -140,7 +140,7 @@ async def called(services, certificates, folder, monkeypatch, callers, **engine)
     real = raft_node.services_of
     monkeypatch.setattr(raft_node, "services_of", hollow_services)
     (address,) = free_addresses(1)
-    config = NodeConfig("a", address, folder / "a", bootstrap=True, tls=certificates / "ours" / "a", **engine)
+    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=certificates / "ours" / "a", **engine)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),))
     await node.start()
     try:

@@ -6,13 +6,13 @@ import asyncio
 from contextlib import aclosing
 
 import pytest
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 from secret_market import EVES, TOMS, secret_market, secrets_in
 
 from matchengine import BUY, ForbiddenError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role
 from matchengine.replication.transport.grpc_endpoints import service_channel
@@ -62,7 +62,7 @@ async def answers(channel, name, fields):
     method = METHODS[name]
     request = getattr(pb, method.input_type.name)(**fields)
     stub = getattr(getattr(stubs, f"{method.containing_service.name}Stub")(channel), method.name)
-    call = stub(timeout=PATIENCE_S) if method.client_streaming else stub(request, timeout=PATIENCE_S)
+    call = stub(timeout=TIMEOUT_S) if method.client_streaming else stub(request, timeout=TIMEOUT_S)
     try:
         if method.client_streaming:
             await call.write(request)
@@ -77,7 +77,7 @@ def test_no_read_tells_a_taker_of_the_maker(certificates, tmp_path):
     async def main():
         async with secret_market(certificates, tmp_path) as market, market.client("tom") as tom:
             await tom.new_order("ACME", BUY, "1", "100", cl_ord_id=1)
-            async with service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel:
+            async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
                 found = {name: [await answers(channel, name, each) for each in rows] for name, rows in READS.items()}
             async with market.reader("ada") as ada:
                 return found, await ada.parties(1)
@@ -106,7 +106,7 @@ def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_pat
     async def main():
         found = {}
         async with secret_market(certificates, tmp_path) as market:
-            async with service_channel(market.address, TlsFolder(market.certificates / name)) as channel:
+            async with service_channel(market.address, TlsDirectory(market.certificates / name)) as channel:
                 for method, form in ((method, form) for method in ORDERS for form in (typed, packed)):
                     symbol = f"S{len(found)}"
                     session = await SessionsStub(channel).Open(OpenSessionRequest())
@@ -129,7 +129,7 @@ def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_no_make
     key = {"name": bytes(16), "made_time": 2**62}
 
     async def sent(market, name, fields):
-        async with service_channel(market.address, TlsFolder(market.certificates / name)) as channel:
+        async with service_channel(market.address, TlsDirectory(market.certificates / name)) as channel:
             session = await SessionsStub(channel).Open(OpenSessionRequest())
             fields |= {"session_id": session.session_id, "sequence": 1, "key": key}
             return await answers(channel, "OrderEntry.Submit", fields)
@@ -147,7 +147,7 @@ def test_a_resumed_answer_goes_on_where_it_was_although_the_grants_have_changed(
     async def main():
         async with (
             secret_market(certificates, tmp_path) as market,
-            service_channel(market.address, TlsFolder(market.certificates / "tom")) as channel,
+            service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel,
         ):
             session = await SessionsStub(channel).Open(OpenSessionRequest())
             fields = {"session_id": session.session_id, "sequence": 1, "slices": True} | typed("ACME", 1, 2)
@@ -182,4 +182,4 @@ def test_a_revoked_trader_leaves_the_stream_of_a_gateway_with_a_message_and_othe
                 assert [report.exec_type for report in (await anext(eves)).reports] == ["4"]
             running.cancel()
 
-    asyncio.run(asyncio.wait_for(main(), PATIENCE_S))
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 from urllib.request import Request
 
 import pytest
-from library_nodes import PATIENCE_S
+from library_nodes import TIMEOUT_S
 from running_gateway import RunningGateway
 from secret_market import TOMS, secret_market, secrets_in
 from websockets.asyncio.client import connect
@@ -32,7 +32,7 @@ from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.operations import OPERATIONS
 from matchengine.gateways.web.server import listen, serving
 from matchengine.gateways.web.signatures import payloads_of, sign
-from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server import followers, many_reports
@@ -121,10 +121,10 @@ def code_of(answer):
 
 
 @asynccontextmanager
-async def web_client(market, folder, certificate="ada"):
+async def web_client(market, directory, certificate="ada"):
     (address,) = free_addresses(1)
     limits = DEFAULT_LIMITS._replace(max_client_weight=0)
-    settings = Settings([market.address], KeyFile(folder / "keys"), market.certificates / certificate, limits=limits)
+    settings = Settings([market.address], KeyFile(directory / "keys"), market.certificates / certificate, limits=limits)
     async with (
         serving(settings, listen(address)) as gateway,
         connect(f"ws://{address}/ws-api/v3", proxy=None) as socket,
@@ -189,7 +189,7 @@ def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, mo
             for name in ("order.place", "myTrades"):
                 assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
 
-    asyncio.run(asyncio.wait_for(main(), PATIENCE_S))
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
 
 
 # --- the FIX gateway -----------------------------------------------------------------------
@@ -235,7 +235,7 @@ async def fix_client(market, listener, name="tom"):
     config = GatewayConfig(address, "MATCHENGINE", sessions, market.address, tls, str(listener))
     running, client = asyncio.create_task(FixGateway(config).run()), FixClient(address, name, tls=context)
     try:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while not client.sent:
                 with suppress(ConnectionRefusedError):
                     await asyncio.to_thread(client.log_on)

@@ -6,11 +6,11 @@ import asyncio
 
 import grpc
 import pytest
-from library_nodes import PATIENCE_S, Words
+from library_nodes import TIMEOUT_S, Words
 
 from matchengine import MachineClient, Node, NodeConfig
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
@@ -41,10 +41,10 @@ def ask(certificates, tmp_path):
                 NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=certificates / "ours" / "a"), Words()
             ):
                 async with MachineClient(
-                    Words, [address], tls=certificates / "ours" / "tom", timeout_s=PATIENCE_S
+                    Words, [address], tls=certificates / "ours" / "tom", timeout_s=TIMEOUT_S
                 ) as tom:
                     await tom.apply("word")
-                channels = [service_channel(address, TlsFolder(certificates / "ours" / name)) for name in names]
+                channels = [service_channel(address, TlsDirectory(certificates / "ours" / name)) for name in names]
                 try:
                     return await function(*channels)
                 finally:

@@ -22,7 +22,7 @@ from matchengine.gateways.web.http_connections import HttpConnection
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.server import certificate_in, listen, serve
 from matchengine.replication.auth.contexts import client_context
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE
 
 PING = b"GET /api/v3/ping HTTP/1.1\r\nHost: here\r\n\r\n"
@@ -35,10 +35,10 @@ PING_FRAME, PONG_FRAME = bytes([0x89, 0x80, 0, 0, 0, 0]), bytes([0x8A, 0])
 
 
 @asynccontextmanager
-async def gateway(folder, certificate=None):
+async def gateway(directory, certificate=None):
     """The host and the port of a gateway."""
     (address,) = free_addresses(1)
-    settings = Settings(["127.0.0.1:1"], KeyFile(folder / "keys"))
+    settings = Settings(["127.0.0.1:1"], KeyFile(directory / "keys"))
     serving = asyncio.create_task(serve(settings, listen(address), certificate))
     host, _, port = address.partition(":")
     yield host, int(port)
@@ -95,7 +95,7 @@ def test_only_clients_that_have_asked_for_nothing_are_disconnected(certificates,
     made = []
     connect = HttpConnection.connection_made
     monkeypatch.setattr(HttpConnection, "connection_made", lambda *of: (made.append(of[0]), connect(*of))[1])
-    tls = {"ssl": client_context(TlsFolder(certificates / "ours" / "tom")), "server_hostname": ANY_NODE}
+    tls = {"ssl": client_context(TlsDirectory(certificates / "ours" / "tom")), "server_hostname": ANY_NODE}
 
     async def scenario():
         certificate = certificate_in(str(certificates / "ours" / "a")) if has_tls else None

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
-from engine_nodes import PATIENCE_S, Nodes
+from engine_nodes import TIMEOUT_S, Nodes
 
 
 @pytest.fixture(scope="session")
@@ -27,7 +27,7 @@ def play(tmp_path, runner, request):
 
         async def bounded():
             try:
-                async with asyncio.timeout(PATIENCE_S):
+                async with asyncio.timeout(TIMEOUT_S):
                     await scenario(nodes)
             finally:
                 await nodes.stop()

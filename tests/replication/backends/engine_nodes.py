@@ -17,7 +17,7 @@ from matchengine.replication.raft.types import Entry
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.service import core_services
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 #: Quick to elect, and patient enough for a machine that does other things as well.
 TIMING = Timing("test", 10, 50, 800, 800, 800, 10)
 
@@ -64,8 +64,8 @@ class Journal:
 class Nodes:
     """Starts nodes on ``engine``, and stops what still runs."""
 
-    def __init__(self, folder, engine):
-        self.folder = folder
+    def __init__(self, directory, engine):
+        self.directory = directory
         self.engine = engine
         self.running: list[RaftNode] = []
 
@@ -73,7 +73,7 @@ class Nodes:
         config = NodeConfig(
             name,
             address or free_addresses(1)[0],
-            self.folder / name,
+            self.directory / name,
             bootstrap=bootstrap,
             timing=TIMING,
             engine=engine or self.engine,

@@ -1,4 +1,4 @@
-"""A node that kills its own process at one step: python suicidal_node.py FOLDER ADDRESS STEP
+"""A node that kills its own process at one step: python suicidal_node.py DIRECTORY ADDRESS STEP
 
 STEP: start (Raft runs, and nothing here knows it), apply (before the command ``die``), applied (after it), snapshot,
 chunk (in the middle of one), end (all of it was sent, and nobody knows whether it was taken), restore, restored, stop,
@@ -71,8 +71,8 @@ async def die_while_stopping(node):
     await node.stop()
 
 
-async def main(folder, address, step):
-    config = NodeConfig("a", address, Path(folder), bootstrap=True, timing=TIMING, engine="hashicorp")
+async def main(directory, address, step):
+    config = NodeConfig("a", address, Path(directory), bootstrap=True, timing=TIMING, engine="hashicorp")
     node = RaftNode(config, Suicidal(step), [core_services])
     if step == "start":
         die_at_the_start(node)

@@ -14,8 +14,8 @@ from matchengine.replication.backends.hashicorp.hashicorp_engine import Hashicor
 from matchengine.replication.config import NodeConfig
 
 
-def make_engine(folder):
-    return HashicorpEngine(NodeConfig("a", "127.0.0.1:1", folder, engine="hashicorp"), Journal(), None)
+def make_engine(directory):
+    return HashicorpEngine(NodeConfig("a", "127.0.0.1:1", directory, engine="hashicorp"), Journal(), None)
 
 
 def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):

@@ -41,7 +41,7 @@ def test_a_node_with_a_port_in_use_writes_nothing(play, engine, field):
         taken = socket.create_server(("127.0.0.1", int(address.rpartition(":")[2])))
         with taken, pytest.raises(OSError, match=f"{field}: cannot bind {address}: the port is in use"):
             await nodes.start(bootstrap=True, **{field: address})
-        assert not (nodes.folder / "a").exists()
+        assert not (nodes.directory / "a").exists()
 
     play(scenario, engine)
 

@@ -262,7 +262,7 @@ def test_a_leader_that_stops_hands_over_first(play, engine):
     play(scenario, engine)
 
 
-def test_what_is_under_way_when_the_node_stops_has_an_unknown_outcome(play, engine):
+def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(play, engine):
     async def scenario(nodes):
         leader = await nodes.led("a")
         other = await nodes.join(leader, "b")
@@ -407,21 +407,21 @@ def test_an_address_in_use_fails_the_start_and_frees_the_directory(play, engine)
 
 
 def test_a_start_that_fails_leaves_nothing_behind(play, engine):
-    """In the way is a file where the engine wants a folder."""
+    """In the way is a file where the engine wants a directory."""
 
     async def scenario(nodes):
         first = await nodes.led()
         await first.stop()
-        folder = nodes.folder / "a" / {"matchengine": "log", "hashicorp": "run"}[engine]
-        if folder.exists():
-            folder.rename(folder.with_suffix(".aside"))
-        folder.touch()
+        directory = nodes.directory / "a" / {"matchengine": "log", "hashicorp": "run"}[engine]
+        if directory.exists():
+            directory.rename(directory.with_suffix(".aside"))
+        directory.touch()
         for _ in range(2):
             with pytest.raises(StorageError, match=r"(?i)exists|not a directory"):
                 await nodes.make().start()
-        folder.unlink()
-        if folder.with_suffix(".aside").exists():
-            folder.with_suffix(".aside").rename(folder)
+        directory.unlink()
+        if directory.with_suffix(".aside").exists():
+            directory.with_suffix(".aside").rename(directory)
         await nodes.led(address=first.config.address)
 
     play(scenario, engine)

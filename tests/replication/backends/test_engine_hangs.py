@@ -1,11 +1,11 @@
-"""Either half of a HashiCorp node lives and does nothing: others lead, what is under way ends, nothing is lost."""
+"""Either half of a HashiCorp node lives and does nothing: others lead, what is in flight ends, nothing is lost."""
 
 import asyncio
 import os
 import signal
 
 import pytest
-from engine_nodes import PATIENCE_S
+from engine_nodes import TIMEOUT_S
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.errors import EngineError, UnknownOutcomeError
@@ -17,16 +17,16 @@ pytestmark = pytest.mark.integration
 ENGINE = "hashicorp"
 
 
-def test_a_raft_process_that_hangs_ends_the_node_and_what_is_under_way(play, monkeypatch):
+def test_a_raft_process_that_hangs_ends_the_node_and_what_is_in_flight(play, monkeypatch):
     async def scenario(nodes):
         node = await nodes.led()
         await node.propose(b"x")
         os.kill(node._engine._process.pid, signal.SIGSTOP)
         await asyncio.to_thread(os.waitid, os.P_PID, node._engine._process.pid, os.WSTOPPED | os.WNOWAIT)
         monkeypatch.setattr(pulse, "ROUND_S", 0.01)
-        under_way = [node.propose(b"y"), node.propose(b"z")]
+        in_flight = [node.propose(b"y"), node.propose(b"z")]
         barrier = asyncio.ensure_future(node.barrier())
-        found = await asyncio.gather(*under_way, return_exceptions=True)
+        found = await asyncio.gather(*in_flight, return_exceptions=True)
         assert {type(error) for error in found} == {UnknownOutcomeError}
         with pytest.raises(EngineError, match="has sent nothing for 10 s; killing it"):
             await node.wait_stopped()
@@ -66,11 +66,11 @@ class Rounds:
 def test_silence_is_counted_in_rounds_of_this_process():
     rounds, lost = Rounds(), []
     listener = pulse.Pulse(rounds, lambda: lost.append(1))
-    for heard in (3, pulse.PATIENCE):
+    for heard in (3, pulse.TIMEOUT_ROUNDS):
         for _ in range(heard):
             rounds.next()
         listener.heard()
-    for _ in range(pulse.PATIENCE):
+    for _ in range(pulse.TIMEOUT_ROUNDS):
         rounds.next()
     assert lost == []
     rounds.next()
@@ -102,7 +102,7 @@ def test_a_leader_whose_state_machine_hangs_hands_over_and_catches_up(go_program
         return status is not None and status.role == "leader"
 
     async def bounded():
-        async with asyncio.timeout(2 * PATIENCE_S):
+        async with asyncio.timeout(2 * TIMEOUT_S):
             await scenario()
 
     runner.run(bounded())

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from engine_nodes import PATIENCE_S, Journal, small, until
+from engine_nodes import TIMEOUT_S, Journal, small, until
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import EngineError, MatchEngineError
@@ -86,7 +86,7 @@ async def filled(nodes, count, **more):
 
 
 async def it_goes_on(nodes, address, acknowledged, maybe=()):
-    """The node starts again and has what was acknowledged, once, and of the rest only what was under way."""
+    """The node starts again and has what was acknowledged, once, and of the rest only what was in flight."""
     machine = Journal()
     again = await nodes.led(address=address, machine=machine)
     await again.barrier()
@@ -143,8 +143,8 @@ def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
         node = await filled(nodes, 5)
         with monkeypatch.context() as patch:
             kill_raft_when(patch, node, kind, before=before)
-            under_way = [node.propose(b"a"), node.propose(b"b")]
-            found = await asyncio.gather(*under_way, return_exceptions=True)
+            in_flight = [node.propose(b"a"), node.propose(b"b")]
+            found = await asyncio.gather(*in_flight, return_exceptions=True)
             with pytest.raises(EngineError, match="killed by signal 9"):
                 await node.wait_stopped()
         answered = [b for b, outcome in zip((b"a", b"b"), found, strict=True) if not isinstance(outcome, Exception)]
@@ -181,7 +181,7 @@ def test_raft_dies_in_the_middle_of_a_snapshot(play, monkeypatch, kind):
             with pytest.raises(EngineError):
                 await node.wait_stopped()
         await asyncio.gather(asked, return_exceptions=True)
-        left = nodes.folder / "a" / "raft" / "snapshots"
+        left = nodes.directory / "a" / "raft" / "snapshots"
         assert [each for each in left.iterdir() if each.suffix != ".tmp"] == []
         await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
@@ -289,9 +289,9 @@ def test_an_entry_that_comes_twice_or_not_at_all_stops_the_node(play, monkeypatc
     play(scenario, ENGINE)
 
 
-def run_node(folder, address, step, commands):
+def run_node(directory, address, step, commands):
     """What a node acknowledged before it killed itself at ``step``, and its exit code."""
-    program = [sys.executable, str(Path(__file__).with_name("suicidal_node.py")), str(folder), address, step]
+    program = [sys.executable, str(Path(__file__).with_name("suicidal_node.py")), str(directory), address, step]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     done = subprocess.run(
         program,
@@ -299,7 +299,7 @@ def run_node(folder, address, step, commands):
         env=environment,
         capture_output=True,
         text=True,
-        timeout=PATIENCE_S,
+        timeout=TIMEOUT_S,
         check=False,
     )
     return done.stdout.split(), done.returncode
@@ -320,7 +320,7 @@ def test_the_node_dies_and_takes_raft_along(play, step, last, maybe):
     async def scenario(nodes):
         address = free_addresses(1)[0]
         sent = [command.decode() for command in ACKNOWLEDGED]
-        seen, code = await asyncio.to_thread(run_node, nodes.folder / "a", address, step, [*sent, *last])
+        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [*sent, *last])
         assert (seen, code) == (["leads", *sent], -signal.SIGKILL)
         await it_goes_on(nodes, address, ACKNOWLEDGED, [command.encode() for command in maybe])
 
@@ -331,8 +331,8 @@ def test_the_node_dies_while_it_starts(play):
     async def scenario(nodes):
         address = free_addresses(1)[0]
         sent = [command.decode() for command in ACKNOWLEDGED]
-        await asyncio.to_thread(run_node, nodes.folder / "a", address, "none", sent)
-        seen, code = await asyncio.to_thread(run_node, nodes.folder / "a", address, "start", [])
+        await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", sent)
+        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "start", [])
         assert (seen, code) == ([], -signal.SIGKILL)
         await it_goes_on(nodes, address, ACKNOWLEDGED)
 
@@ -344,9 +344,9 @@ def test_the_node_dies_while_it_restores(play, step):
     async def scenario(nodes):
         address = free_addresses(1)[0]
         sent = [command.decode() for command in ACKNOWLEDGED]
-        seen, code = await asyncio.to_thread(run_node, nodes.folder / "a", address, "none", [*sent, "!snapshot"])
+        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", [*sent, "!snapshot"])
         assert (seen, code) == (["leads", *sent, "!snapshot"], 0)
-        seen, code = await asyncio.to_thread(run_node, nodes.folder / "a", address, step, [])
+        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [])
         assert (seen, code) == ([], -signal.SIGKILL)
         await it_goes_on(nodes, address, ACKNOWLEDGED)
 

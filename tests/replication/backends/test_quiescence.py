@@ -55,9 +55,9 @@ def slowdowns(monkeypatch):
 
 
 @contextlib.asynccontextmanager
-async def cluster(folder, timing=TIMING):
+async def cluster(directory, timing=TIMING):
     members = dict(zip("abc", free_addresses(3), strict=True))
-    configs = (NodeConfig(name, at, folder / name, members=members, timing=timing) for name, at in members.items())
+    configs = (NodeConfig(name, at, directory / name, members=members, timing=timing) for name, at in members.items())
     nodes = [RaftNode(config, Nothing()) for config in configs]
     await asyncio.gather(*(node.start() for node in nodes))
     try:

@@ -43,7 +43,7 @@ def test_a_timer_that_has_struck_is_forgotten():
     asyncio.run(scenario())
 
 
-def test_what_is_under_way_ends_with_the_client():
+def test_what_is_in_flight_ends_with_the_client():
     async def scenario():
         calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
         calls.later(0, struck.set)

@@ -317,7 +317,7 @@ def test_no_answer_in_time_leaves_the_outcome_open_and_the_session_usable(memory
     run(scenario)
 
 
-def test_the_window_bounds_what_is_under_way(memory_cluster):
+def test_the_window_bounds_what_is_in_flight(memory_cluster):
     async def scenario():
         async with memory_cluster(1) as cluster, Client(addresses(cluster), window=3) as client:
             cluster.leader = None
@@ -332,7 +332,7 @@ def test_the_window_bounds_what_is_under_way(memory_cluster):
     run(scenario)
 
 
-def test_closing_fails_what_is_under_way_and_ends_the_session(memory_cluster):
+def test_closing_fails_what_is_in_flight_and_ends_the_session(memory_cluster):
     async def scenario():
         async with memory_cluster(1) as cluster:
             client = Client(addresses(cluster))

@@ -314,8 +314,8 @@ def test_a_voter_with_a_wrong_clock_degrades_the_cluster(capsys):
 def test_watch_shows_the_status_again_without_hashes(monkeypatch, capsys):
     looks = []
 
-    async def looked(_admin, addresses, patience_s, *, with_hashes):
-        looks.append((addresses, patience_s, with_hashes))
+    async def looked(_admin, addresses, timeout_s, *, with_hashes):
+        looks.append((addresses, timeout_s, with_hashes))
         if len(looks) == 3:
             raise KeyboardInterrupt
         found = standing()

@@ -579,7 +579,7 @@ def test_a_gap_between_slices_is_asked_for_again(
     assert move_to(cluster, conversing, "b") == 10
 
 
-def test_patience_counts_slices(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:
+def test_the_timeout_counts_slices(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:
     send(conversing, "one")
     for turn in range(20):
         cluster.passes(ATTEMPT_S)
@@ -588,7 +588,7 @@ def test_patience_counts_slices(cluster: FakeCluster, conversing: SessionDriver[
     assert len(cluster.streams) == 1
 
 
-def test_patience_counts_answers(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:
+def test_the_timeout_counts_answers(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:
     for number in range(21):
         send(conversing, str(number))
     for sequence in range(1, 21):

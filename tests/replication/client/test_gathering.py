@@ -206,7 +206,7 @@ def test_a_bad_command_is_refused_to_its_caller_alone_before_anything_is_sent(co
 
 
 def test_a_caller_that_gives_up_harms_no_other():
-    """What is under way is executed; what still waits is not sent any more."""
+    """What is in flight is executed; what still waits is not sent any more."""
 
     async def scenario(client, session, loop):
         tasks = []
@@ -295,7 +295,7 @@ def test_the_end_of_the_session_reaches_all_callers():
     play(scenario)
 
 
-def test_another_event_loop_is_refused_at_once_whatever_was_under_way():
+def test_another_event_loop_is_refused_at_once_whatever_was_in_flight():
     client = ExchangeClient(NOWHERE)
 
     async def leave():

@@ -108,7 +108,7 @@ def test_a_leader_that_has_moved_to_another_address_adds_a_node():
     [({}, "does not answer at b:1"), (following(0, "never"), "hears nothing from the leader at a:1")],
 )
 def test_a_node_that_gets_no_entries_is_removed_again(monkeypatch, answer, words):
-    monkeypatch.setattr(joining, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(b=[answer])
     with pytest.raises(RefusedError, match=words):
         join(cluster)
@@ -124,7 +124,7 @@ def test_a_node_that_is_slower_than_the_clients_is_removed_again(monkeypatch):
 
 
 def test_a_member_without_a_vote_stays_one(monkeypatch):
-    monkeypatch.setattr(joining, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(Server(id="b", address="b:1", suffrage=Server.NONVOTER), b=[following(0, "never")])
     with pytest.raises(RefusedError):
         join(cluster)
@@ -170,7 +170,7 @@ def test_a_node_that_is_not_added_is_not_removed():
 
 
 def test_the_operator_is_told_what_is_left_to_do(monkeypatch):
-    monkeypatch.setattr(joining, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster, told = Cluster(b=[{}]), []
 
     async def fail(*_):

@@ -152,11 +152,11 @@ def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_wit
         own, other, cluster = await found(feature_level=Levels(3, 6)), await found(), ClusterIdentity()
         status = own.status
 
-        async def with_an_entry_under_way():
+        async def with_an_entry_in_flight():
             now = await status()
             return msgspec.structs.replace(now, last_index=now.last_index + 1)
 
-        own.status = with_an_entry_under_way
+        own.status = with_an_entry_in_flight
         both = [own.config.address, other.config.address]
         async with ExchangeClient(own.config.address, cluster=cluster) as client:
             for addresses in (both, both[::-1]):

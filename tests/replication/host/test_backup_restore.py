@@ -1,4 +1,4 @@
-"""The first node of a new cluster, out of a backup: what it has, and which files, ids and folders are refused."""
+"""The first node of a new cluster, out of a backup: what it has, and which files, ids and directories are refused."""
 
 from __future__ import annotations
 
@@ -74,12 +74,12 @@ def backed_up(tmp_path):
 
 
 def config(tmp_path, node_id="c"):
-    return NodeConfig(node_id, "127.0.0.1:7", tmp_path / "folder")
+    return NodeConfig(node_id, "127.0.0.1:7", tmp_path / "directory")
 
 
 def restored(tmp_path):
     """What the next start of the node finds."""
-    storage = open_storage(tmp_path / "folder", "c")
+    storage = open_storage(tmp_path / "directory", "c")
     found = storage.restore()
     machine = SessionMachine(Total())
     machine.restore(storage.snapshots.open(found.snapshot))
@@ -112,13 +112,13 @@ def test_a_client_of_the_old_cluster_is_told_that_its_session_was_closed(tmp_pat
 def test_an_id_of_the_old_cluster_is_refused(tmp_path, backed_up):
     with pytest.raises(ValueError, match="id: 'b' was a member"):
         restore_backup(backed_up(), config(tmp_path, "b"), SessionMachine(Total()))
-    assert not (tmp_path / "folder").exists()
+    assert not (tmp_path / "directory").exists()
 
 
 def test_a_state_with_another_hash_is_refused(tmp_path, backed_up):
     with pytest.raises(ValueError, match="the state has the hash 35, not 36"):
         restore_backup(backed_up(state_hash="36"), config(tmp_path), SessionMachine(Total()))
-    assert not (tmp_path / "folder").exists()
+    assert not (tmp_path / "directory").exists()
 
 
 def test_the_state_of_a_newer_program_is_refused(tmp_path, backed_up, monkeypatch):
@@ -128,7 +128,7 @@ def test_the_state_of_a_newer_program_is_refused(tmp_path, backed_up, monkeypatc
         restore_backup(path, config(tmp_path), machine)
 
 
-def test_a_folder_in_use_is_refused(tmp_path, backed_up):
+def test_a_directory_in_use_is_refused(tmp_path, backed_up):
     path = backed_up()
     restore_backup(path, config(tmp_path), SessionMachine(Total()))
     with pytest.raises(DataDirError, match="already holds a node's state"):

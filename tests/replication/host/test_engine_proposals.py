@@ -1,4 +1,4 @@
-"""Commands under way on HashiCorp Raft: each ends once, whatever the other half says of it."""
+"""Commands in flight on HashiCorp Raft: each ends once, whatever the other half says of it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_answers_go_to_their_commands_and_not_those_of_others() -> None:
 
 
 def test_a_command_whose_answer_is_missing_ends_with_the_others() -> None:
-    """That stops the node, and whoever stops it gives up what is under way: nobody may be left out."""
+    """That stops the node, and whoever stops it gives up what is in flight: nobody may be left out."""
     proposals, ends = PendingProposals(), Ends()
     ends.begin(proposals, 1, 2)
     proposals.keep((Entry(5, 1),), [b"5"])

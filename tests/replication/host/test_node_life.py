@@ -30,7 +30,7 @@ from matchengine.replication.transport import wire
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 Run: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
 
 
@@ -61,7 +61,7 @@ class Counter:
 
     def _pass_gate(self) -> None:
         self.reached.set()
-        self.gate.wait(PATIENCE_S)
+        self.gate.wait(TIMEOUT_S)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         if self.unreadable:
@@ -69,9 +69,9 @@ class Counter:
         self.count = int(b"".join(chunks))
 
 
-def node(folder: Path, machine: Counter, *, node_id: str = "a", address: str = "") -> RaftNode:
+def node(directory: Path, machine: Counter, *, node_id: str = "a", address: str = "") -> RaftNode:
     address = address or free_addresses(1)[0]
-    return RaftNode(NodeConfig(node_id, address, folder / node_id, bootstrap=True), machine)
+    return RaftNode(NodeConfig(node_id, address, directory / node_id, bootstrap=True), machine)
 
 
 async def led(node: RaftNode) -> RaftNode:
@@ -87,7 +87,7 @@ def run() -> Iterator[Run]:
     """Runs a scenario; all on one event loop, as gRPC likes it."""
 
     async def bounded(scenario: Coroutine[Any, Any, None]) -> None:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await scenario
 
     with asyncio.Runner() as runner:
@@ -178,14 +178,14 @@ def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, run: Run, m
 
 
 @pytest.mark.parametrize("lazy", [False, True], ids=["captured", "written"])
-def test_a_snapshot_under_way_when_the_node_stops_is_reported(tmp_path: Path, run: Run, lazy: bool) -> None:
+def test_a_snapshot_in_flight_when_the_node_stops_is_reported(tmp_path: Path, run: Run, lazy: bool) -> None:
     async def scenario() -> None:
         machine = Counter(lazy=lazy)
         running = await led(node(tmp_path, machine))
         await running.propose(b"x")
         machine.gate.clear()
         asked = [asyncio.ensure_future(running.snapshot())]
-        await asyncio.to_thread(machine.reached.wait, PATIENCE_S)
+        await asyncio.to_thread(machine.reached.wait, TIMEOUT_S)
         if lazy:  # commands are applied meanwhile, so a second snapshot makes sense
             await running.propose(b"y")
             asked.append(asyncio.ensure_future(running.snapshot()))

@@ -18,7 +18,7 @@ from matchengine.replication.raft.types import Configuration, Restored, Server
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.storage import open_storage
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 class Total:
@@ -44,7 +44,7 @@ def stranded(tmp_path):
     config = NodeConfig("a", free_addresses(1)[0], tmp_path / "a", bootstrap=True)
 
     async def live():
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             node = await led(config)
             for number in (b"1", b"2", b"3"):
                 await node.propose(number)
@@ -77,7 +77,7 @@ def restored(config):
 
 def start(config):
     async def starting():
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await RaftNode(config, Total()).start()
 
     asyncio.run(starting())
@@ -90,7 +90,7 @@ def test_the_node_goes_on_with_its_state_and_the_members_that_were_forced(strand
     force(stranded, [{"id": "a", "address": stranded.address}, other])
 
     async def live(expected):
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             node = await led(stranded)
             await node.barrier()
             assert node.machine.total == expected
@@ -112,7 +112,7 @@ def test_the_older_form_serves_a_node_whose_id_is_its_address(tmp_path):
     config = NodeConfig(address, address, tmp_path / "a", bootstrap=True)
 
     async def live():
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             node = await led(config)
             await node.propose(b"7")
             await node.stop()
@@ -154,7 +154,7 @@ def test_a_node_that_cannot_take_them_refuses_to_start_and_changes_nothing(stran
 
 
 async def total_of(config):
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         node = await led(config)
         await node.barrier()
         total = node.machine.total
@@ -181,7 +181,7 @@ def test_an_exception_of_the_machine_leaves_all_as_it_was(stranded):
             raise RuntimeError("no more")
 
     async def starting():
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await RaftNode(stranded, Broken()).start()
 
     with pytest.raises(RuntimeError, match="no more"):

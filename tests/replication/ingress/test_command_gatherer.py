@@ -51,7 +51,7 @@ class Node:
         self.machine = SessionMachine(Echo())
         self.index = 0
         self.refusal: MatchEngineError | None = None
-        self.under_way: deque[tuple[bytes, Done]] = deque()
+        self.in_flight: deque[tuple[bytes, Done]] = deque()
         #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
@@ -73,7 +73,7 @@ class Node:
         """See :class:`contracts.backend.LocalReplica`; an engine that has stopped calls back at once."""
         self.proposed.append(data)
         if self.refusal is None:
-            self.under_way.append((data, done))
+            self.in_flight.append((data, done))
         else:
             done(Failure(self.refusal))
 
@@ -97,11 +97,11 @@ class Node:
         return command.envelope()
 
     def commit(self) -> None:
-        data, done = self.under_way.popleft()
+        data, done = self.in_flight.popleft()
         done(self.apply(data))
 
     def fail(self, error: MatchEngineError) -> None:
-        _, done = self.under_way.popleft()
+        _, done = self.in_flight.popleft()
         done(Failure(error))
 
 
@@ -163,7 +163,7 @@ def test_each_command_gets_its_own_answer_and_the_index_of_the_entry():
     for session in range(1, 6):
         node.send(session, 1, b"%d" % session)
     node.send(4, 3, b"behind a gap")
-    while node.under_way:
+    while node.in_flight:
         node.commit()
     answers = [decode_answer(node.told[session, 1].result) for session in range(1, 6)]
     assert [answer.payload for answer in answers] == [b"1", b"2", b"3", b"4", b"5"]
@@ -190,7 +190,7 @@ def test_a_crowd_is_counted_in_sessions():
 LARGE = bytes(GATHERING.large_bytes)
 
 
-def test_large_commands_go_at_once_however_many_are_under_way():
+def test_large_commands_go_at_once_however_many_are_in_flight():
     node = Node()
     envelopes = [node.send(1, sequence, LARGE) for sequence in range(1, 33)]
     assert node.proposed == envelopes
@@ -242,12 +242,12 @@ def test_an_entry_may_be_filled_to_the_last_byte():
     assert len(node.proposed[2]) == ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)
 
 
-def test_while_full_entries_are_under_way_commands_wait_for_all_but_one():
+def test_while_full_entries_are_in_flight_commands_wait_for_all_but_one():
     node = Node(limits=GatheringLimits(GroupingLimits(crowd=100), large_bytes=100, entry_bytes=200))
     for session in range(1, 12):
         node.send(session, 1, bytes(30))
-    assert len(node.under_way) > 3
-    while len(node.under_way) > 2:
+    assert len(node.in_flight) > 3
+    while len(node.in_flight) > 2:
         node.commit()
         assert node.gatherer.has_waiting
     node.commit()
@@ -314,7 +314,7 @@ def test_the_error_of_an_entry_reaches_each_of_its_commands(error):
 
 
 def test_what_waits_when_leadership_is_lost_is_refused_by_the_engine():
-    """The entries under way may still take effect; what has waited never does."""
+    """The entries in flight may still take effect; what has waited never does."""
     node = Node()
     for session in (1, 2, 3, 4):
         node.send(session, 1)
@@ -324,7 +324,7 @@ def test_what_waits_when_leadership_is_lost_is_refused_by_the_engine():
     errors = [type(node.told[session, 1].error) for session in (1, 2, 3, 4)]
     assert errors == [UnknownOutcomeError, UnknownOutcomeError, NotLeaderError, NotLeaderError]
     node.send(1, 2)
-    assert len(node.under_way) == 1
+    assert len(node.in_flight) == 1
 
 
 def test_a_node_that_stops_leaves_nothing_waiting():
@@ -332,7 +332,7 @@ def test_a_node_that_stops_leaves_nothing_waiting():
     for sequence in range(1, 6):
         node.send(1, sequence)
     node.refusal = StoppedError()
-    while node.under_way:
+    while node.in_flight:
         node.fail(UnknownOutcomeError())
     errors = [type(node.told[1, sequence].error) for sequence in range(1, 6)]
     assert errors == [UnknownOutcomeError] * 2 + [StoppedError] * 3
@@ -345,7 +345,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
     for session in (1, 2, 3):
         node.send(session, 1)
     node.gatherer.propose(SessionCommand(4, 1, 0, b"x"), lambda _: None)
-    data, done = node.under_way.popleft()
+    data, done = node.in_flight.popleft()
     outcome = node.apply(data)
     original = node.told
 
@@ -378,7 +378,7 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             last[session] += 1
             payloads[session, last[session]] = payload = random.randbytes(random.randrange(limits.large_bytes + 20))
             node.arrive(session, last[session], payload)
-        elif node.under_way:
+        elif node.in_flight:
             node.commit()
         elif chance > 0.95:
             node.raise_to(2)
@@ -386,11 +386,11 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             node.end_turn()
         if node.loop.after_pause and random.random() < 0.3:
             node.loop.end_pause(random.choice([0, 1]))
-        is_full = len(node.under_way) >= (grouping.groups if grouping.crowd > len(last) else 1)
+        is_full = len(node.in_flight) >= (grouping.groups if grouping.crowd > len(last) else 1)
         assert node.gatherer.has_waiting <= bool(is_full or node.loop.at_end_of_turn or node.loop.after_pause)
     node.end_turn()
-    while node.under_way or node.loop.after_pause:
-        (node.commit if node.under_way else node.loop.end_pause)()
+    while node.in_flight or node.loop.after_pause:
+        (node.commit if node.in_flight else node.loop.end_pause)()
     assert node.told.keys() == payloads.keys()
     assert {key: decode_answer(outcome.result).payload for key, outcome in node.told.items()} == payloads
     assert all(len(data) <= limits.entry_bytes for data in node.proposed)

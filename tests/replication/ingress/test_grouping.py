@@ -17,8 +17,8 @@ class Node:
 
     def __init__(self) -> None:
         self.loop = HandScheduler()
-        self.under_way: deque[set] = deque()
-        self.grouping = Grouping(lambda: self.under_way.append(self.grouping.begin()), self.loop, LIMITS)
+        self.in_flight: deque[set] = deque()
+        self.grouping = Grouping(lambda: self.in_flight.append(self.grouping.begin()), self.loop, LIMITS)
 
     def turn(self, clients: Iterable[str]) -> None:
         for client in clients:
@@ -26,11 +26,11 @@ class Node:
         self.loop.end_turn()
 
     def commit(self) -> None:
-        self.grouping.end(self.under_way.popleft(), lambda: None)
+        self.grouping.end(self.in_flight.popleft(), lambda: None)
 
     @property
     def groups(self) -> list[str]:
-        return ["".join(sorted(group)) for group in self.under_way]
+        return ["".join(sorted(group)) for group in self.in_flight]
 
 
 def with_a_late_client() -> Node:
@@ -38,12 +38,12 @@ def with_a_late_client() -> Node:
     node = Node()
     node.turn("abcd")
     node.turn("e")
-    assert node.groups == ["abcd"], "a crowd has one group under way"
+    assert node.groups == ["abcd"], "a crowd has one group in flight"
     node.commit()
     return node
 
 
-def test_few_clients_have_two_groups_under_way_and_wait_for_no_others():
+def test_few_clients_have_two_groups_in_flight_and_wait_for_no_others():
     node = Node()
     for clients in ("a", "bbbbbb", "c"):
         node.turn(clients)
@@ -111,7 +111,7 @@ def test_the_pause_of_an_earlier_group_does_not_end_the_wait():
 
 
 def waits(node: Node, groups: Iterable[str]) -> str:
-    """Answer the group under way while the next one has sent, for each group: w if it had to wait, else a point."""
+    """Answer the group in flight while the next one has sent, for each group: w if it had to wait, else a point."""
     found = ""
     for clients in groups:
         node.turn(clients)

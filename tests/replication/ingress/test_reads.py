@@ -36,7 +36,7 @@ class Node:
 
 
 class Reader:
-    """A read under way; ``index`` is what it has returned."""
+    """A read in flight; ``index`` is what it has returned."""
 
     def __init__(self, node):
         self.node = node

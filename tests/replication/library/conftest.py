@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 
 import pytest
-from library_nodes import PATIENCE_S, Cluster
+from library_nodes import TIMEOUT_S, Cluster
 
 
 @pytest.fixture
@@ -15,7 +15,7 @@ def play(tmp_path):
 
     def run(scenario, ids="a"):
         async def playing():
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 cluster = Cluster(tmp_path, ids)
                 try:
                     await scenario(cluster)

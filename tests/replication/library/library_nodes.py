@@ -7,7 +7,7 @@ import asyncio
 from matchengine import Machine, Node, NodeConfig, RejectedError, Timing, query
 from matchengine.cluster.processes import free_addresses
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 #: Quick to elect, and patient enough for a machine that does other things as well.
 TIMING = Timing("test", 10, 50, 800, 800, 800, 10)
 
@@ -31,16 +31,16 @@ class Words(Machine[str, int]):
 class Cluster:
     """Nodes by id; ``settings`` of each survive, so that one can be started again."""
 
-    def __init__(self, folder, ids):
+    def __init__(self, directory, ids):
         self.members = dict(zip(ids, free_addresses(len(ids)), strict=True))
         self.addresses = list(self.members.values())
-        self.folder = folder
+        self.directory = directory
         self.nodes = {}
         self.changed = asyncio.Event()
 
     def make(self, name, machine=None, **more):
         more = more or {"members": self.members}
-        config = NodeConfig(name, self.members[name], str(self.folder / name), timing=TIMING, **more)
+        config = NodeConfig(name, self.members[name], str(self.directory / name), timing=TIMING, **more)
         self.nodes[name] = node = Node(config, Words() if machine is None else machine)
         node.on_leadership(lambda _leading: self.changed.set())
         return node
@@ -55,7 +55,7 @@ class Cluster:
 
     async def leader(self):
         """The node that leads, once one does."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while not (leading := [node for node in self.nodes.values() if node.is_leader]):
                 self.changed.clear()
                 await self.changed.wait()

@@ -74,7 +74,7 @@ def test_the_first_leader_of_several_founders_puts_the_levels_in_force(play):
     play(scenario, "ab")
 
 
-def test_a_founder_that_lost_its_folder_founds_nothing(play, caplog):
+def test_a_founder_that_lost_its_directory_founds_nothing(play, caplog):
     """It could vote for the second time in a term, and acknowledged commands could be lost."""
 
     async def scenario(cluster):
@@ -82,7 +82,7 @@ def test_a_founder_that_lost_its_folder_founds_nothing(play, caplog):
         async with first.client() as client:
             assert await client.apply("x") == 1
         await lost.stop()
-        shutil.rmtree(cluster.folder / "c")
+        shutil.rmtree(cluster.directory / "c")
         (again,) = await cluster.start("c")
         assert "founds no cluster" in caplog.text
         await again._raft.wait_applied((await first.status()).last_index)
@@ -95,7 +95,7 @@ def test_a_founder_that_has_heard_of_a_leader_waits_for_its_log(play):
     """It was stopped before the log came, and starts again while no other node answers."""
 
     async def scenario(cluster):
-        storage = open_storage(cluster.folder / "b", "b")
+        storage = open_storage(cluster.directory / "b", "b")
         storage.stable.save(HardState(5, "a"))
         storage.close()
         (late,) = await cluster.start("b")
@@ -259,7 +259,7 @@ def test_order_entry_is_for_nodes_of_an_exchange(tmp_path):
         ({"members": {"a": A, "b": "somewhere"}}, "members: 'somewhere' is not of the form"),
         ({"members": {"a": A}, "engine": "hashicorp"}, "members: engine 'hashicorp' founds a cluster of one node"),
         ({"feature_level": Levels()}, r"feature_level: .*members or bootstrap"),
-        ({"data_dir": 5}, "data_dir: 5 is not the path of a folder"),
+        ({"data_dir": 5}, "data_dir: 5 is not the path of a directory"),
         ({"data_dir": ""}, "data_dir: '' is not"),
     ],
 )

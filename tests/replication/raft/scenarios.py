@@ -27,7 +27,7 @@ def let_stand(cluster: Cluster, server: SimServer, *followers: SimServer) -> Non
 
 
 def vanish(cluster: Cluster, server: SimServer) -> None:
-    """Crash, and take the messages that are under way along."""
+    """Crash, and take the messages that are in flight along."""
     cluster.partition(*[[i] for i in cluster.ids])
     server.crash()
 

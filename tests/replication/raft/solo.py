@@ -128,7 +128,7 @@ class Bench:
         return [a for a in self.take(AppendEntries, to) if not a.is_heartbeat]
 
     def accept(self, *peers: str) -> None:
-        """These peers say yes to every append under way."""
+        """These peers say yes to every append in flight."""
         for peer in peers:
             for request in self.take(AppendEntries, peer):
                 self.answer(peer, request, AppendEntriesResponse(request.term, 0, True))

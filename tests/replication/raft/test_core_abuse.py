@@ -119,7 +119,7 @@ def test_answers_of_an_older_term_close_no_window() -> None:
     assert any(request.is_heartbeat for request in bench.take(AppendEntries, "n3"))
 
 
-def test_an_answer_of_an_older_term_ends_a_snapshot_under_way() -> None:
+def test_an_answer_of_an_older_term_ends_a_snapshot_in_flight() -> None:
     bench = Bench(1, 1, 1, trailing_entries=0).lead()
     bench.raft.step(SnapshotTaken(SnapshotMeta(bench.status.commit_index, bench.status.term, MEMBERS, 1)))
     bench.pump()
@@ -154,7 +154,7 @@ def test_a_server_that_is_just_starting_costs_no_leader(*, answers: bool) -> Non
 
 
 def test_a_silent_old_peer_is_not_excused_by_a_new_one() -> None:
-    """Patience is for what was just added, not for those that a new leader has not heard yet."""
+    """The grace period is for what was just added, not for those that a new leader has not heard yet."""
     bench = Bench().lead(commit=False)
     bench.tick(TICKS.lease + 1)
     assert bench.status.role is not Role.LEADER

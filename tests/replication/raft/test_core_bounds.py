@@ -64,7 +64,7 @@ def test_a_follower_refuses_proposals() -> None:
     assert isinstance(bench.propose(AbortTransfer()), Finished)
 
 
-def test_the_window_bounds_what_is_under_way() -> None:
+def test_the_window_bounds_what_is_in_flight() -> None:
     """Requests per follower, by number; the rest waits and then leaves in one batch."""
     bench = Bench(max_inflight_requests=2, max_partial_requests=2).lead()
     for _ in range(5):
@@ -86,7 +86,7 @@ def test_the_window_bounds_bytes_too() -> None:
 
 
 def test_entries_that_arrive_while_requests_are_unanswered_are_sent_together() -> None:
-    """Few requests of few entries are under way at once; a full one does not wait for them."""
+    """Few requests of few entries are in flight at once; a full one does not wait for them."""
     bench = Bench(max_partial_requests=2, max_append_entries=3).lead()
     for _ in range(4):
         bench.propose(Command(b"x"))

@@ -37,7 +37,7 @@ def commands(first: int, last: int, term: int = 1) -> tuple[Entry, ...]:
 
 
 def heartbeats_only(bench: Bench, peer: str) -> None:
-    """The peer answers heartbeats; its answers to appends are under way for ever."""
+    """The peer answers heartbeats; its answers to appends are in flight for ever."""
     for request in bench.take(AppendEntries, peer):
         if request.is_heartbeat:
             bench.answer(peer, request, AppendEntriesResponse(request.term, 0, True))

@@ -38,5 +38,5 @@ def test_trace(path: Path, request: pytest.FixtureRequest) -> None:
 
 
 def test_there_are_traces() -> None:
-    """An empty folder would pass for a good one."""
+    """An empty directory would pass for a good one."""
     assert len(TRACES) >= 8

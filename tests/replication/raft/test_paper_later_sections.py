@@ -121,7 +121,7 @@ def test_thesis_4_2_2_a_removed_leader_steps_down_after_the_commit() -> None:
 
 
 @pytest.mark.parametrize("answered", [True, False])
-def test_a_removed_leader_first_brings_what_is_under_way_to_its_successor(answered: bool) -> None:
+def test_a_removed_leader_first_brings_what_is_in_flight_to_its_successor(answered: bool) -> None:
     """Otherwise no follower has the whole log, and the cluster waits for an election timeout."""
     bench = Bench().lead()
     bench.propose(ChangeMembership(ChangeKind.REMOVE_SERVER, "n1"))
@@ -325,8 +325,8 @@ def test_7_a_snapshot_that_did_not_help_is_sent_less_and_less_often() -> None:
         for _ in range(ticks):
             bench.tick()
             bench.accept("n2")
-            while under_way := [*bench.take(InstallSnapshot, "n3"), *bench.take(AppendEntries, "n3")]:
-                for request in under_way:
+            while in_flight := [*bench.take(InstallSnapshot, "n3"), *bench.take(AppendEntries, "n3")]:
+                for request in in_flight:
                     if isinstance(request, InstallSnapshot):
                         offers.append(request)
                         bench.answer("n3", request, InstallSnapshotResponse(2, True))

@@ -295,7 +295,7 @@ def test_a_snapshot_stands_alone() -> None:
 
 
 def test_many_reads_share_a_round() -> None:
-    """All that wait when it begins; later ones get the next, and two may be under way."""
+    """All that wait when it begins; later ones get the next, and two may be in flight."""
     reads = ReadRounds()
     for key in (1, 2):
         reads.add(key)

@@ -83,7 +83,7 @@ def test_a_follower_in_replicate_whose_next_entry_is_compacted_waits_for_a_newer
     assert [s.snapshot.index for s in bench.take(InstallSnapshot, "n2")] == [bench.status.snapshot_index]
 
 
-def test_what_was_under_way_when_the_next_entry_was_compacted_still_counts() -> None:
+def test_what_was_in_flight_when_the_next_entry_was_compacted_still_counts() -> None:
     """The pipeline has ended, but the follower does hold what it acknowledges."""
     bench = leader_of_40()
     progress = agree_at(bench, 10)

@@ -6,7 +6,7 @@ produce.  Nothing happens unless a command says so:
 ``nodes N [spares M] [key=value ...]``  N bootstrapped servers n1.. (and M empty ones), with settings
 ``tick NODE COUNT``     time passes at one server
 ``propose NODE KIND [ARGUMENTS]``   command TEXT, barrier, read, transfer [ID], abort, add-voter ID, ...
-``deliver FROM TO``     what is under way from one to the other arrives, requests and answers
+``deliver FROM TO``     what is in flight from one to the other arrives, requests and answers
 ``drop FROM TO``        it never arrives; the sender of a request learns that
 ``write NODE [COUNT]``  the oldest pending writes become durable (all of them without COUNT)
 ``apply NODE``          the state machine is done with what it was given

@@ -587,7 +587,7 @@ def test_servers_whose_disks_take_as_long_as_an_election_timeout_elect_a_leader_
 
 
 def test_leadership_is_handed_over_between_slow_disks():
-    """The target must have written what is missing, and its vote, within the patience of the old leader."""
+    """The target must have written what is missing, and its vote, within the timeout of the old leader."""
     world = World()
     for node in world.nodes.values():
         node.disk.delay = 20

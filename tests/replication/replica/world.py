@@ -196,8 +196,8 @@ class Node:
         world.sent.append((self.id, to.id, request))
         target = world.nodes.get(to.id)
         call = Call(world, self, target or self, request, outcome)
-        patience = 500 if isinstance(request, InstallSnapshot) else 30
-        world.after(patience, call.expire)
+        timeout = 500 if isinstance(request, InstallSnapshot) else 30
+        world.after(timeout, call.expire)
         if target is not None and world.connected(self.id, to.id):
             world.after(world.latency(), self._deliver, target, call, request)
 

@@ -89,7 +89,7 @@ def test_the_sooner_of_two_backups_to_one_path_stays(tmp_path):
     assert len(list(tmp_path.iterdir())) == 1
 
 
-def test_a_folder_that_is_missing_is_named(tmp_path):
+def test_a_directory_that_is_missing_is_named(tmp_path):
     with pytest.raises(RefusedError, match="missing/x: cannot be written: No such file"):
         written(tmp_path / "missing" / "x")
 

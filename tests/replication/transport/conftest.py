@@ -16,9 +16,9 @@ from matchengine.replication.transport.network import GrpcNetwork
 from matchengine.replication.transport.server import RaftTransportService, add_transport
 from matchengine.testing.memory_stores import MemorySnapshots
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 #: No deadline passes on a busy machine; whoever wants one to pass brings a timing of its own.
-PATIENT = msgspec.structs.replace(FAST, heartbeat_timeout_ms=2000 * PATIENCE_S, election_timeout_ms=2000 * PATIENCE_S)
+PATIENT = msgspec.structs.replace(FAST, heartbeat_timeout_ms=2000 * TIMEOUT_S, election_timeout_ms=2000 * TIMEOUT_S)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -29,7 +29,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
 
     async def run() -> None:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await pyfuncitem.obj(**arguments)
 
     asyncio.run(run())

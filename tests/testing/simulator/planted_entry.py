@@ -10,7 +10,7 @@ from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import FrameReader
 from matchengine.testing.simulator.timeline import MS
 
-#: Clients with so much under way that their connections are full now and then.
+#: Clients with so much in flight that their connections are full now and then.
 talkative = like(steady, think_us=20 * MS, order_entry=0.5)
 
 ORDER_ENTRY = (

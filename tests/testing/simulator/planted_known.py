@@ -75,7 +75,7 @@ from plants import (
 
 from matchengine.exchange import matching_engine as engine
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, Patience
+from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout
 from matchengine.replication.client.leader_search import LeaderSearch
 from matchengine.replication.raft import commitment, follower, raft, replication
 from matchengine.replication.raft.core import Core
@@ -197,7 +197,8 @@ KNOWN = (
     Planted("a command sent alone that failed gives its number back", "", "acknowledged commands kept",
             replaced(LoneCommand, "failed", give_back_anyway), (F.KILL, F.PARTITION, F.LOSS), seed=17),
     Planted("a client waits for a node that is silent", "", "progress",
-            replaced(Patience, "look", believe_in_silence), (F.PARTITION, F.KILL), steps=4000, habits=calm, seed=24),
+            replaced(ProgressTimeout, "look", believe_in_silence), (F.PARTITION, F.KILL), steps=4000, habits=calm,
+            seed=24),
     Planted("a client does not go where the nodes send it", "", "progress",
             around(LeaderSearch, "_ask", ask_those_given), (F.MEMBERSHIP, F.TRANSFER), steps=3000,
             habits=like(calm, fault_gap_us=150 * MS, client_count=1), seed=19),

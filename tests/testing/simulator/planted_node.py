@@ -51,7 +51,7 @@ NODE = (
     # --- the node and its machine ---
     Planted("a node reads before it has applied the read index", "thesis 6.4", "linearizable reads",
             replaced(linearizable_read, "wait_readable", read_what_is_here), ELECTIONS, habits=steady),
-    Planted("a follower's read joins the question that is under way", "thesis 6.4", "linearizable reads",
+    Planted("a follower's read joins the question that is in flight", "thesis 6.4", "linearizable reads",
             edited(SharedReads._send, {"self._send(leader_address)":
                                        "reads.extend(self._waiting); self._waiting = []"}),
             (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=like(steady, think_us=5000), seed=7),

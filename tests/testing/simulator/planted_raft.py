@@ -145,7 +145,7 @@ RAFT = (
             edited(Leadership.append_answered, {
                 "max(progress.acked_round, request.round)": "self.reads.newest"}),
             (F.HELD, F.AMBUSH, F.PARTITION), habits=hasty, seed=1),
-    Planted("a read joins the round that is under way", "thesis 6.4", "confirmed reads",
+    Planted("a read joins the round that is in flight", "thesis 6.4", "confirmed reads",
             around(ReadRounds, "add", join_round), (F.SUCCESSION,), habits=steady),
     Planted("reads of a leader that is replaced get no answer", "", "bounded memory",
             edited(Leadership.resign, {"self.reads.give_up()": "()"}), (F.SUCCESSION,), steps=5000,

@@ -144,7 +144,7 @@ def busy(world: World) -> None:
 
 
 def crowded(world: World) -> None:
-    """So much under way that frames get longer than a sector."""
+    """So much in flight that frames get longer than a sector."""
     world.think_us = 15 * MS
 
 

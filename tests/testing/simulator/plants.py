@@ -16,7 +16,7 @@ from matchengine.errors import MatchEngineError, RefusedError, SessionExpiredErr
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ORDER
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, Patience, Suspicion
+from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
 from matchengine.replication.client.contracts import CallFailure
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.leader_search import LeaderSearch
@@ -369,7 +369,7 @@ def give_back_anyway(self: LoneCommand[Any, Any], failed: CallFailure) -> None:
     raise RefusedError(failed.text)
 
 
-def believe_in_silence(self: Patience, in_flight: int, acknowledged: int) -> Suspicion:
+def believe_in_silence(self: ProgressTimeout, in_flight: int, acknowledged: int) -> Suspicion:
     del self, in_flight, acknowledged
     return Suspicion.NONE
 

@@ -44,7 +44,7 @@ def test_a_change_must_leave_a_majority_of_good_disks(world: World) -> None:
     assert not may(ChangeKind.ADD_VOTER, spare)
 
 
-def test_what_is_under_way_counts_as_done_and_as_not_done(world: World) -> None:
+def test_what_is_in_flight_counts_as_done_and_as_not_done(world: World) -> None:
     operator, leader, added = world.operator, world.leader(), world.new_host()
     assert leader is not None
     operator._change(leader, ChangeKind.ADD_VOTER, added.id)

@@ -84,7 +84,7 @@ def environment_of(version: str) -> Path:
 
 
 def test_a_run_that_is_over_leaves_nothing_behind() -> None:
-    """Commands are under way when this run ends; what waits for them must not keep the nodes in memory for ever."""
+    """Commands are in flight when this run ends; what waits for them must not keep the nodes in memory for ever."""
 
     def replicas() -> int:
         gc.collect()

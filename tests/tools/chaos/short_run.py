@@ -1,4 +1,4 @@
-"""A chaos run that ends when enough has happened: ``python short_run.py RULE ENGINE SEED FOLDER``; prints its report.
+"""A chaos run that ends when enough has happened: ``python short_run.py RULE ENGINE SEED DIRECTORY``; prints a report.
 
 RULE is one that the nodes break (``faulty_node.py``), or nothing.
 """
@@ -43,15 +43,15 @@ class FaultyEngine(EngineChoice):
         return [python, str(NODE), self.name, *arguments]
 
 
-def options(rule: str, engine: EngineName, seed: int, folder: Path) -> Options:
+def options(rule: str, engine: EngineName, seed: int, directory: Path) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
     if engine == EngineName.HASHICORP:
         least = Least(faults=2, answers=ANSWERS, books=1)
-        return Options(0, seed, 3, 4, 60, (EngineChoice(engine),), folder, lanes=KILLS, least=least)
+        return Options(0, seed, 3, 4, 60, (EngineChoice(engine),), directory, lanes=KILLS, least=least)
     if not rule:
         least = Least(faults=12, answers=ANSWERS, books=2)
-        return Options(0, seed, 3, 8, 100, (EngineChoice(engine),), folder, lanes=ALL, least=least)
-    broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), folder, lanes=FEARED, recovery_s=10, catch_up_s=0)
+        return Options(0, seed, 3, 8, 100, (EngineChoice(engine),), directory, lanes=ALL, least=least)
+    broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), directory, lanes=FEARED, recovery_s=10, catch_up_s=0)
     if rule == "orders outlast their time":
         return replace(broken, nodes=1, lanes=())  # it shows without a fault
     if rule == "nothing is committed after a restart":

@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
 SHORT = Path(__file__).with_name("short_run.py")
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
-PATIENCE_S = 100
+TIMEOUT_S = 100
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("namespaces")]
 
@@ -29,8 +29,8 @@ def run(command):
     return done.returncode, report, f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
 
 
-def short_run(folder, seed, rule="", engine="matchengine"):
-    return run([sys.executable, str(SHORT), rule, engine, str(seed), str(folder)])
+def short_run(directory, seed, rule="", engine="matchengine"):
+    return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory)])
 
 
 def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
@@ -86,15 +86,15 @@ def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
 
 def processes_with(text: str):
     """Command lines that name ``text``, other than this process's."""
-    for folder in Path("/proc").glob("[0-9]*"):
+    for directory in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if int(folder.name) != os.getpid() and text.encode() in (folder / "cmdline").read_bytes():
-                yield folder.name
+            if int(directory.name) != os.getpid() and text.encode() in (directory / "cmdline").read_bytes():
+                yield directory.name
 
 
 def wait_until(check, what) -> None:
     deadline = threading.Event()
-    timer = threading.Timer(PATIENCE_S, deadline.set)
+    timer = threading.Timer(TIMEOUT_S, deadline.set)
     timer.start()
     try:
         while not check():

@@ -27,7 +27,7 @@ BOOK = """seq,ask_price_1,ask_qty_1,bid_price_1,bid_qty_1,ask_price_2,ask_qty_2,
 
 
 @pytest.fixture
-def folder(tmp_path):
+def directory(tmp_path):
     def write(commands=COMMANDS, trades=TRADES, book=BOOK, *, packed=False):
         place = tmp_path / "ABC_L2"
         place.mkdir(exist_ok=True)
@@ -47,8 +47,8 @@ def replay(place, capsys, *more):
 
 
 @pytest.mark.parametrize("packed", [False, True])
-def test_a_day_without_differences(folder, capsys, packed):
-    code, result = replay(folder(packed=packed), capsys)
+def test_a_day_without_differences(directory, capsys, packed):
+    code, result = replay(directory(packed=packed), capsys)
     assert code == 0
     assert (result["messages"], result["trades"]) == (5, 1)
     assert (result["trade_differences"], result["book_differences"]) == (0, 0)
@@ -56,62 +56,62 @@ def test_a_day_without_differences(folder, capsys, packed):
 
 
 @pytest.mark.parametrize("end", ["\r\n", "\n\n"])
-def test_line_ends_do_not_matter(folder, capsys, end):
+def test_line_ends_do_not_matter(directory, capsys, end):
     files = [text.replace("\n", end) for text in (COMMANDS, TRADES, BOOK)]
-    place = folder()
+    place = directory()
     for name, text in zip(("commands", "trades", "book"), files, strict=True):
         (place / f"{name}.csv").write_bytes(text.encode())
     code, result = replay(place, capsys)
     assert (code, result["trades"]) == (0, 1)
 
 
-def test_a_day_as_a_spreadsheet_saves_it(folder, tmp_path):
+def test_a_day_as_a_spreadsheet_saves_it(directory, tmp_path):
     place = tmp_path / "ABC_saved"
     place.mkdir()
     for name, text in (("Commands (1).CSV", COMMANDS), ("my_trades.txt", TRADES), ("book.tsv", BOOK)):
         (place / name).write_text(f"A day\n\n{text.swapcase()}".replace(",", "\t"), "utf-16")
     (place / "notebook with a message.txt").touch()
-    assert load_lobster(place) == load_lobster(folder())
+    assert load_lobster(place) == load_lobster(directory())
 
 
-def test_a_column_can_be_ignored(folder, capsys):
-    code, result = replay(folder(COMMANDS.replace("origin", "desk")), capsys, "--ignore-column", "desk")
+def test_a_column_can_be_ignored(directory, capsys):
+    code, result = replay(directory(COMMANDS.replace("origin", "desk")), capsys, "--ignore-column", "desk")
     assert (code, result["trades"]) == (0, 1)
 
 
-def test_sequences_may_use_all_64_bits(folder, capsys):
+def test_sequences_may_use_all_64_bits(directory, capsys):
     last = str(2**64 - 1)
     commands = COMMANDS.replace("\n6,", f"\n{2**64 - 2},").replace("\n9,", f"\n{last},")
     trades = TRADES.replace("\n6,", f"\n{2**64 - 2},")
     book = BOOK.replace("\n7,", f"\n{2**64 - 2},").replace("\n9,", f"\n{last},")
-    code, result = replay(folder(commands, trades, book), capsys)
+    code, result = replay(directory(commands, trades, book), capsys)
     assert (code, result["trades"]) == (0, 1)
 
 
-def test_books_need_not_be_there_for_every_message(folder, capsys):
-    code, result = replay(folder(book=BOOK.splitlines()[0] + "\n"), capsys)
+def test_books_need_not_be_there_for_every_message(directory, capsys):
+    code, result = replay(directory(book=BOOK.splitlines()[0] + "\n"), capsys)
     assert (code, result["book_differences"]) == (0, 0)
 
 
-def test_differences_are_counted_and_exit_with_1(folder, capsys):
+def test_differences_are_counted_and_exit_with_1(directory, capsys):
     trades = TRADES + "7,1,2,3,4\n"
     book = BOOK.replace("7,1010,30,1000,20", "7,1010,31,1000,21")
-    code, result = replay(folder(trades=trades, book=book), capsys)
+    code, result = replay(directory(trades=trades, book=book), capsys)
     assert code == 1
     assert (result["trade_differences"], result["book_differences"]) == (1, 2)
 
 
-def test_the_fills_can_be_written(folder, capsys, tmp_path):
-    replay(folder(), capsys, "--reports", str(tmp_path / "fills.csv"))
+def test_the_fills_can_be_written(directory, capsys, tmp_path):
+    replay(directory(), capsys, "--reports", str(tmp_path / "fills.csv"))
     assert (tmp_path / "fills.csv").read_text() == TRADES
 
 
-def test_the_symbol_is_the_folders_name(folder):
-    assert load_lobster(folder()).workload.symbol == "ABC"
+def test_the_symbol_is_the_directorys_name(directory):
+    assert load_lobster(directory()).workload.symbol == "ABC"
 
 
-def test_an_empty_cell_is_not_compared(folder):
-    row = load_lobster(folder()).workload.books[0]
+def test_an_empty_cell_is_not_compared(directory):
+    row = load_lobster(directory()).workload.books[0]
     assert book_differences(row, [(1010, 30), (1020, 1)], [(1000, 50)]) == 0
     assert book_differences(row, [(1010, 30)], [(1000, 49)]) == 1
     assert book_differences(row, [], [(1000, 50)]) == 2
@@ -150,10 +150,10 @@ def test_the_real_day_in_process(shared_data, capsys):
         ("2,34200.2", "1,34200.2", "line 3: seq 1 is not above the previous one, 1"),
     ],
 )
-def test_a_command_that_breaks_a_rule_is_named(folder, old, new, words):
+def test_a_command_that_breaks_a_rule_is_named(directory, old, new, words):
     assert old in COMMANDS
     with pytest.raises(InputError) as caught:
-        load_lobster(folder(commands=COMMANDS.replace(old, new, 1)))
+        load_lobster(directory(commands=COMMANDS.replace(old, new, 1)))
     assert words in str(caught.value)
 
 
@@ -172,14 +172,14 @@ def test_a_command_that_breaks_a_rule_is_named(folder, old, new, words):
         ({"book": None}, "nor the book.csv of a rearranged day"),
     ],
 )
-def test_other_files_that_break_a_rule_are_named(folder, files, words):
+def test_other_files_that_break_a_rule_are_named(directory, files, words):
     with pytest.raises(InputError) as caught:
-        load_lobster(folder(**files))
+        load_lobster(directory(**files))
     assert words in str(caught.value)
 
 
-def test_a_file_is_not_a_folder(tmp_path):
+def test_a_file_is_not_a_directory(tmp_path):
     path = tmp_path / "x.csv"
     path.write_text("")
-    with pytest.raises(InputError, match="is not a folder"):
+    with pytest.raises(InputError, match="is not a directory"):
         load_lobster(path)

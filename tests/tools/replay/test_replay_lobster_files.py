@@ -38,16 +38,16 @@ BOOKS = """1010,10,1000,50,1020,35,990,4
 """
 
 
-def write(folder, messages=MESSAGES, books=BOOKS):
-    folder.mkdir(exist_ok=True)
+def write(directory, messages=MESSAGES, books=BOOKS):
+    directory.mkdir(exist_ok=True)
     for kind, text in (("message", messages), ("orderbook", books)):
         if text is not None:
-            (folder / NAME.format(kind)).write_text(text)
-    return folder
+            (directory / NAME.format(kind)).write_text(text)
+    return directory
 
 
-def replay(folder, capsys):
-    code = main(["replay", str(folder), "--format", "lobster", "--nodes", "0", "--json"])
+def replay(directory, capsys):
+    code = main(["replay", str(directory), "--format", "lobster", "--nodes", "0", "--json"])
     return code, json.loads(capsys.readouterr().out.splitlines()[-1])
 
 
@@ -238,8 +238,8 @@ def test_files_that_were_renamed_compressed_and_saved_again(tmp_path):
     assert load_lobster(tmp_path) == load_lobster(write(tmp_path / "day"))
 
 
-def test_two_days_in_one_folder_are_refused(tmp_path):
-    folder = write(tmp_path / "day")
-    (folder / NAME.format("message").replace("06-21", "06-22")).write_text(MESSAGES)
+def test_two_days_in_one_directory_are_refused(tmp_path):
+    directory = write(tmp_path / "day")
+    (directory / NAME.format("message").replace("06-21", "06-22")).write_text(MESSAGES)
     with pytest.raises(InputError, match=r"contains both ABC_2012-06-21.* and ABC_2012-06-22.*; keep one day"):
-        load_lobster(folder)
+        load_lobster(directory)

@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from fix_client import PATIENCE_S, FixClient
+from fix_client import TIMEOUT_S, FixClient
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.gateways.fix import gateway as gateway_module
@@ -89,7 +89,7 @@ class Venue:
         host, _, port = self.alice.address.rpartition(":")
 
         def attempt():
-            with socket.create_connection((host, int(port)), PATIENCE_S) as link, link.makefile("rb") as answers:
+            with socket.create_connection((host, int(port)), TIMEOUT_S) as link, link.makefile("rb") as answers:
                 link.sendall(frame("A", pack({**header, **dict(fields)}.items()), begin))
                 return answers.read()
 

@@ -156,7 +156,7 @@ async def test_a_port_that_cannot_be_reached_is_an_error_that_says_so(trading):
 
 
 async def test_a_port_that_accepts_and_hangs_is_left_for_another_attempt(trading, monkeypatch):
-    monkeypatch.setattr(order_entry_stream, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(order_entry_stream, "TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         nowhere = f"127.0.0.1:{silent.getsockname()[1]}"
         with pytest.raises(NoLeaderError, match=rf"no stream to the leader at .+: order entry at {nowhere}: no answer"):

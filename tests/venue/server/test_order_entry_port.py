@@ -389,7 +389,7 @@ async def test_a_connection_that_does_not_end_keeps_no_node_running(open_desk, m
         monkeypatch.setattr(desk.port._server, "wait_closed", asyncio.Event().wait)
 
 
-async def test_a_client_that_has_gone_with_orders_under_way_leaves_nothing_in_the_log(open_desk, caplog):
+async def test_a_client_that_has_gone_with_orders_in_flight_leaves_nothing_in_the_log(open_desk, caplog):
     async with open_desk() as desk:
         trader = await desk.connect()
         await trader.open()

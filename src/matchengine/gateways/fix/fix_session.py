@@ -271,12 +271,12 @@ class FixSession:
         # A side that sends no heartbeats has to answer, too.  Otherwise it would seem to be here long after its end.
         interval = self._heartbeat or _WITHOUT_HEARTBEATS
         # One fifth more than the interval is for the way.
-        patience = interval * 6 // 5
+        timeout = interval * 6 // 5
         if self._tested:
             # Counted from the question: a clock that was set forward must not end connections.
-            if now - self._tested >= patience:
+            if now - self._tested >= timeout:
                 self.disconnected("no answer to a TestRequest")
-        elif now - self._heard >= patience:
+        elif now - self._heard >= timeout:
             self._tested = now
             self.send(TEST_REQUEST, [(112, "TEST")], now)
         elif self._heartbeat and now - self._spoke >= self._heartbeat:

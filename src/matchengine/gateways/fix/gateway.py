@@ -22,7 +22,7 @@ from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.replication.auth.contexts import server_contexts
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.util.bind_errors import bind_failure
@@ -37,7 +37,7 @@ _PAUSE_S: Final = 1.0
 #: How long clients have to answer a Logout when the gateway stops, and the exchange to store their numbers.
 _GOODBYE_S: Final = 3.0
 #: How long commands wait for the exchange.  A command that was given up could still be executed.
-_PATIENCE_S: Final = 7 * 86_400.0
+_TIMEOUT_S: Final = 7 * 86_400.0
 #: Connections beyond one for each session: those that have not logged on yet, or never will.
 _MOST_STRANGERS: Final = 100
 
@@ -50,9 +50,9 @@ class GatewayConfig(NamedTuple):
     sessions: Mapping[str, SessionSettings]
     #: Of the cluster's nodes.
     nodes: str
-    #: A folder with the gateway's certificate, or "".
+    #: A directory with the gateway's certificate, or "".
     tls: str = ""
-    #: A folder with the certificate that clients see, who have to show theirs, or "".
+    #: A directory with the certificate that clients see, who have to show theirs, or "".
     client_tls: str = ""
 
 
@@ -62,7 +62,7 @@ class FixGateway:
     def __init__(self, config: GatewayConfig) -> None:
         self._config = config
         self._make_link: Callable[[], asyncio.Protocol] = lambda: FixLink(self)
-        self._client_tls = TlsFolder(config.client_tls) if config.client_tls else None
+        self._client_tls = TlsDirectory(config.client_tls) if config.client_tls else None
         if self._client_tls is not None:
             contexts = server_contexts(self._client_tls)
             self._make_link = Handshakes(contexts, self._make_link, self._free_links)
@@ -122,7 +122,7 @@ class FixGateway:
         return ExchangeReader(
             self._config.nodes,
             account=account,
-            timeout_s=_PATIENCE_S,
+            timeout_s=_TIMEOUT_S,
             tls=self._config.tls,
             max_unread_bytes=max_unread_bytes,
             cluster=self._cluster,
@@ -133,7 +133,7 @@ class FixGateway:
         nodes, tls = self._config.nodes, self._config.tls
         async with ExchangeClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
             # Only from now on: without a cluster, the log says why every few seconds.
-            exchange.timeout_s = _PATIENCE_S
+            exchange.timeout_s = _TIMEOUT_S
             yield exchange
 
     async def _serve(self, log: SessionLog, all_reports: SharedReports) -> None:

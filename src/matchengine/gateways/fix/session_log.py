@@ -23,7 +23,7 @@ class SessionLostError(Exception):
 class SessionLog:
     """Claims sessions and stores their numbers.  What waits while the exchange answers goes to it together.
 
-    ``exchange`` must be used for nothing else, because these commands wait until no other one is under way.
+    ``exchange`` must be used for nothing else, because these commands wait until no other one is in flight.
     """
 
     def __init__(self, exchange: ExchangeClient) -> None:

@@ -88,7 +88,7 @@ class FixTrader:
         self._asked: _Progress | None = None
         #: What the exchange has stored, and for which numbering.
         self._stored, self._stored_numbering = claimed, session.numbering
-        #: Numbers below this one may be used, whatever becomes of the change that is under way.
+        #: Numbers below this one may be used, whatever becomes of the change that is in progress.
         self._reserved = 0
         #: How many of the waiting messages are taken to be executed and answered, and how many the exchange has got.
         self._taken = self._executing = 0
@@ -252,7 +252,7 @@ class FixTrader:
     async def _execute(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
         """Let the exchange execute the commands for the messages that :meth:`trade` has taken."""
         async with self._in_order:
-            # Not before: a change of the numbers that is under way must not count them.
+            # Not before: a change of the numbers that is in progress must not count them.
             self._executing = self._taken
             return await self._submit(commands)
 

@@ -77,10 +77,10 @@ class AccountFeed(SharedFeed):
         """The same without waiting for reports that are still on their way."""
         return found_order(found, self.journal.orders.get(found.order_id))
 
-    async def open_orders(self, symbol: str, patience_s: float = _READ_S) -> list[Order]:
+    async def open_orders(self, symbol: str, timeout_s: float = _READ_S) -> list[Order]:
         """The open orders in a market, or in all for ``""``, oldest first, with what comes of their reports in time."""
         found = await self.reader.open_orders()
-        await self._is_current(patience_s)
+        await self._is_current(timeout_s)
         return [self.known(each) for each in found if symbol in ("", each.symbol)]
 
     async def complete(self, orders: Iterable[Order]) -> None:
@@ -97,11 +97,11 @@ class AccountFeed(SharedFeed):
             if known is not None and Decimal(known.executed) == Decimal(order.executed):
                 order.amount, order.quantity = known.amount, known.quantity
 
-    async def _is_current(self, patience_s: float) -> bool:
+    async def _is_current(self, timeout_s: float) -> bool:
         """Whether the feed catches up in time."""
-        if patience_s:
+        if timeout_s:
             with suppress(ApiError, MatchEngineError, TimeoutError):
-                async with asyncio.timeout(patience_s):
+                async with asyncio.timeout(timeout_s):
                     await self.catch_up()
                 return True
         return False

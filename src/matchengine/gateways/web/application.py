@@ -160,8 +160,8 @@ _HEADERS: Final = {
 }
 
 
-def _files_in(folder: Traversable, path: str = "") -> Iterator[tuple[str, bytes]]:
-    for each in folder.iterdir():
+def _files_in(directory: Traversable, path: str = "") -> Iterator[tuple[str, bytes]]:
+    for each in directory.iterdir():
         if each.is_dir():
             yield from _files_in(each, f"{path}{each.name}/")
         else:

@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 _PAUSE_S: Final = 1.0
 #: A hash of a large state holds its node up for a moment, so there are few of them.
 _HASHES_S: Final = 15.0
-_PATIENCE_S: Final = 1.0
+_TIMEOUT_S: Final = 1.0
 #: With more entries between two looks, nodes are seldom at one index.  Asking again for their hashes would not help.
 _BUSY_ENTRIES: Final = 200
 _MOST_LEADERS: Final = 100
@@ -100,9 +100,9 @@ class ClusterWatch:
             await asyncio.sleep(_PAUSE_S)
 
     async def _ask(self, *, with_hashes: bool) -> None:
-        patience_s = _PATIENCE_S if with_hashes and not self._is_busy else 0.0
+        timeout_s = _TIMEOUT_S if with_hashes and not self._is_busy else 0.0
         before = self._found.leader
-        self._found = await look(self._admin, self._addresses, patience_s, with_hashes=with_hashes)
+        self._found = await look(self._admin, self._addresses, timeout_s, with_hashes=with_hashes)
         if with_hashes:
             self._hashed, self._hashed_s = self._found, time.monotonic()
         leader = self._found.leader
@@ -122,7 +122,7 @@ class ClusterWatch:
     async def _totals_of(self, node: MemberStatus) -> dict[str, Any] | None:
         """The counters from which a page makes rates; None if the node does not tell them."""
         try:
-            found = await MarketDataStub(self._channels.get(node.address)).Totals(TotalsRequest(), timeout=_PATIENCE_S)
+            found = await MarketDataStub(self._channels.get(node.address)).Totals(TotalsRequest(), timeout=_TIMEOUT_S)
         except grpc.aio.AioRpcError:
             return None
         counts = {"orders": found.orders, "trades": found.trades, "rejects": dict(found.rejects)}

@@ -145,9 +145,9 @@ def remove_key(path: Path, name: str) -> ApiKey:
 
 
 @contextmanager
-def _locked(folder: Path) -> Iterator[None]:
+def _locked(directory: Path) -> Iterator[None]:
     """Wait for others that issue keys: each writes all that it has read, and would leave out the other's key."""
-    handle = os.open(folder, os.O_RDONLY)
+    handle = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(handle, fcntl.LOCK_EX)
         yield

@@ -25,7 +25,7 @@ CLIENT_SHARE: Final = 8
 
 
 class WebLimits(NamedTuple):
-    """The weight of a client's requests in a second (0: any), requests under way, and connections of an address."""
+    """The weight of a client's requests in a second (0: any), requests in flight, and connections of an address."""
 
     max_client_weight: int = 200
     max_requests: int = 512
@@ -48,7 +48,7 @@ class RequestLimiter:
     def __init__(self, limits: WebLimits, clock: Callable[[], float] = time.monotonic) -> None:
         self._limits = limits
         self._rate = ClientRate(limits.max_client_weight, clock, _BURST_S)
-        self._under_way = Counter[str]()
+        self._in_flight = Counter[str]()
 
     async def charge(self, client: str, weight: int) -> None:
         """Count work for a client; one that is a little ahead of its rate waits."""
@@ -61,18 +61,18 @@ class RequestLimiter:
 
     @asynccontextmanager
     async def admitted(self, client: str, weight: int, *, is_signed: bool = False) -> AsyncIterator[None]:
-        """Charge a request, and count it as under way during the block."""
+        """Charge a request, and count it as in flight during the block."""
         await self.charge(client, weight)
         most = self._limits.max_requests
         groups = {client: most // CLIENT_SHARE, "all clients": most}
         if not is_signed:
             groups["clients without a key"] = most // 2
         for group, limit in groups.items():
-            if self._under_way[group] >= limit:
+            if self._in_flight[group] >= limit:
                 raise ApiError(-1003, f"Too many requests queued; current limit is {limit} for {group}.", 429)
         places = Counter(groups.keys())
-        self._under_way += places
+        self._in_flight += places
         try:
             yield
         finally:
-            self._under_way -= places
+            self._in_flight -= places

@@ -215,7 +215,7 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """Cancel all orders of the account in a market."""
     feed, symbol = gateway.feed_of(call), call.parameters.text("symbol")
-    orders = {order.order_id: order for order in await feed.open_orders(symbol, patience_s=0)}
+    orders = {order.order_id: order for order in await feed.open_orders(symbol, timeout_s=0)}
     answer = await _execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
     canceled = []
     for report in answer.reports:

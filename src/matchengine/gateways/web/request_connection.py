@@ -24,7 +24,7 @@ from matchengine.gateways.web.shared_feed import Subscriber
 from matchengine.gateways.web.signatures import payloads_of
 
 _OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS}
-#: Requests of one connection that are under way; further ones are not read meanwhile.
+#: Requests of one connection that are in flight; further ones are not read meanwhile.
 _AT_ONCE: Final = 32
 
 
@@ -131,7 +131,7 @@ class RequestConnection(WebConnection):
             feed.unsubscribe(EVENTS, subscriber)
 
     def leave(self) -> None:
-        """See :class:`WebConnection`.  Orders that are under way are sent all the same."""
+        """See :class:`WebConnection`.  Orders that are in flight are sent all the same."""
         self._has_left = True
         self._unfollow(None)
 

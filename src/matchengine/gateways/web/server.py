@@ -27,7 +27,7 @@ logger = logging.getLogger(__name__)
 
 _MAX_HEAD_BYTES: Final = 16 * 1024
 _MAX_MESSAGE_BYTES: Final = 64 * 1024
-_PATIENCE_S: Final = 5
+_TIMEOUT_S: Final = 5
 #: The system ends connections that take nothing for this time; until then, they keep what was sent in memory.
 _MOST_UNREAD_MS: Final = 30_000
 #: The system takes no more for a client whose own buffer is full.  By itself it takes 4 MiB for one that hangs.
@@ -59,9 +59,9 @@ def listen(address: str) -> socket.socket:
     return listening
 
 
-def certificate_in(folder: str) -> ssl.SSLContext:
-    """For clients; ValueError unless ``tls.crt`` and ``tls.key`` in this folder can be read and belong together."""
-    certificate, key = Path(folder, "tls.crt"), Path(folder, "tls.key")
+def certificate_in(directory: str) -> ssl.SSLContext:
+    """For clients; ValueError unless ``tls.crt`` and ``tls.key`` in this directory can be read and belong together."""
+    certificate, key = Path(directory, "tls.crt"), Path(directory, "tls.key")
     for file in (certificate, key):
         try:
             file.open("rb").close()
@@ -71,7 +71,7 @@ def certificate_in(folder: str) -> ssl.SSLContext:
     try:
         context.load_cert_chain(certificate, key)
     except ssl.SSLError as error:
-        raise ValueError(f"https: the files in {folder} do not fit together: {error}") from error
+        raise ValueError(f"https: the files in {directory} do not fit together: {error}") from error
     return context
 
 
@@ -96,7 +96,7 @@ def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
             server_header=False,
             limit_concurrency=MOST_CONNECTIONS,
             h11_max_incomplete_event_size=_MAX_HEAD_BYTES,
-            timeout_graceful_shutdown=_PATIENCE_S,
+            timeout_graceful_shutdown=_TIMEOUT_S,
         )
     )
 

@@ -17,7 +17,7 @@ from matchengine.gateways.web.frames import StreamEvents
 logger = logging.getLogger(__name__)
 
 #: How long a caller waits until a feed is where the exchange was when it asked.
-_PATIENCE_S: Final = 10.0
+_TIMEOUT_S: Final = 10.0
 #: A feed that is known to be behind, and does not advance for this time, goes on at another node.
 _STALLED_S: Final = 1.0
 #: Between two attempts to follow a cluster that does not answer.
@@ -154,7 +154,7 @@ class SharedFeed(ABC):
         now_s = asyncio.get_running_loop().time
         began_s = now_s()
         try:
-            async with asyncio.timeout(_PATIENCE_S):
+            async with asyncio.timeout(_TIMEOUT_S):
                 while self.sequence < newest:
                     await self._advance_or_move()
         except TimeoutError:

@@ -16,7 +16,7 @@ _BURST_S: Final = 1.0
 
 
 class CallLimits:
-    """Lets each client begin ``calls`` a second, and have ``open_calls`` under way; 0 for any number of either.
+    """Lets each client begin ``calls`` a second, and have ``open_calls`` in flight; 0 for any number of either.
 
     ``memory`` is the bound of its :class:`RequestMemory`, in bytes; ``total`` counts that of all clients.
     """
@@ -45,13 +45,13 @@ class CallLimits:
         """
         if self._open_calls and self._open[client] >= self._open_calls:
             raise BusyError(
-                f"open calls: {client} has {self._open_calls} under way, the limit for one client "
+                f"open calls: {client} has {self._open_calls} in flight, the limit for one client "
                 "(--client-open-calls of the node)"
             )
         memory = self._memory.get(client) or RequestMemory(self._most_bytes, self._total, client)
         if not memory.has_room(size):
             raise BusyError(
-                f"memory: {client} has requests of {self._most_bytes // 2**20} MiB under way, the limit for one client "
+                f"memory: {client} has requests of {self._most_bytes // 2**20} MiB in flight, the limit for one client "
                 "(--client-memory of the node)"
             )
         wait_s = self._rate.take(client)
@@ -67,7 +67,7 @@ class CallLimits:
         return wait_s
 
     def memory_of(self, client: str) -> RequestMemory:
-        """What the requests of a client take that has calls under way."""
+        """What the requests of a client take that has calls in flight."""
         return self._memory[client]
 
     def end(self, client: str, size: int = 0) -> None:

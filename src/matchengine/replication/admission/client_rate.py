@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 #: A client that is ahead of its rate waits up to this time; beyond it, it is refused.
-_PATIENCE_S: Final = 1.0
+_TIMEOUT_S: Final = 1.0
 #: Clients that are remembered; those that have kept to their rate are forgotten first.
 _MOST_CLIENTS: Final = 8192
 
@@ -32,7 +32,7 @@ class ClientRate:
         now = self._clock()
         due = max(self._due.get(client, now), now)
         wait_s = max(due - now - self._burst_s, 0.0)
-        if wait_s > _PATIENCE_S:
+        if wait_s > _TIMEOUT_S:
             return None
         if len(self._due) >= _MOST_CLIENTS and client not in self._due:
             self._due = {name: until for name, until in self._due.items() if until > now}

@@ -11,8 +11,8 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.expiry import CertificateExpiry, end_in_pem
-from matchengine.replication.auth.folder import TlsFolder
 from matchengine.replication.auth.identity import Identity
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 
@@ -26,7 +26,7 @@ _LOOK_S: Final = 0.5
 class ExpiringCalls:
     """The calls to a node with the certificate in ``tls``; ``is_forwarded`` if another process ends TLS for it."""
 
-    def __init__(self, tls: TlsFolder, *, is_forwarded: bool) -> None:
+    def __init__(self, tls: TlsDirectory, *, is_forwarded: bool) -> None:
         self._tls = tls
         self._is_forwarded = is_forwarded
         self._open: dict[asyncio.Timeout, CertificateExpiry] = {}
@@ -59,7 +59,7 @@ class ExpiringCalls:
         return end_in_pem(certificate)
 
     async def watch(self) -> None:
-        """Runs beside the node, until cancelled.  It also has the folder look at its files while no call comes."""
+        """Runs beside the node, until cancelled.  It also has the directory look at its files while no call comes."""
         while True:
             await asyncio.sleep(_LOOK_S)
             own = self._tls.expired()

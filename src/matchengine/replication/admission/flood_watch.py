@@ -40,9 +40,9 @@ _IDLE_S: Final = 0.002
 #: A host is held for less than that, so it is held again at its next flood.
 _HOLD_S: Final = 10.0
 #: Processor time that the thread may take before it answers, in seconds.  Large requests over TLS took up to 0.054.
-_PATIENCE_S: Final = 0.25
+_TIMEOUT_S: Final = 0.25
 #: The same for connections of a host that has flooded the node in the last ``_ALARM_S``.
-_ALARMED_PATIENCE_S: Final = 0.05
+_ALARMED_TIMEOUT_S: Final = 0.05
 #: Time between two looks at what is being read, in seconds.
 _STEP_S: Final = 0.005
 #: Part of the name that Python gives to gRPC's thread.
@@ -84,13 +84,13 @@ class FloodWatch:
         began_s = _worked_s()
         while not (await asyncio.wait((answer,), timeout=_STEP_S))[0]:
             worked_s = _worked_s() - began_s
-            if worked_s > (_ALARMED_PATIENCE_S if self._alarms else _PATIENCE_S):
+            if worked_s > (_ALARMED_TIMEOUT_S if self._alarms else _TIMEOUT_S):
                 before = await self._connections()
                 await asyncio.wait((answer,), timeout=_STEP_S)
                 flood = most_read(before, await self._connections())
                 if flood is None or answer.done():
                     continue
-                if worked_s > _PATIENCE_S or flood.peer[0] in self._alarms:
+                if worked_s > _TIMEOUT_S or flood.peer[0] in self._alarms:
                     self._end(flood, "kept the node from reading any other")
                     began_s = _worked_s()
 

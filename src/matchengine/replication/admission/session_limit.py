@@ -14,7 +14,7 @@ from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import is_client
 from matchengine.replication.sessions import SessionAnswer, SessionMachine
-from matchengine.util.shielding import outlast
+from matchengine.util.shielding import shield
 
 
 class SessionLimit:
@@ -35,7 +35,7 @@ class SessionLimit:
         await self._require_room(machine, caller)
         self._opening[caller] += 1
         try:
-            return await outlast(open_one())
+            return await shield(open_one())
         finally:
             self._opening[caller] -= 1
             if not self._opening[caller]:

@@ -1,4 +1,4 @@
-"""A certificate authority in a folder, which makes the certificates of nodes and clients.
+"""A certificate authority in a directory, which makes the certificates of nodes and clients.
 
 Only this file needs the package ``cryptography``.
 """
@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from matchengine.errors import RefusedError
-from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY, day
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, day
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, parse_identity
 
 AUTHORITY_KEY: Final = "ca.key"
@@ -35,15 +35,15 @@ _EARLIER: Final = timedelta(hours=1)
 
 
 class Authority:
-    """The authority in ``folder``; RefusedError if there is none, or if its files do not fit together."""
+    """The authority in ``directory``; RefusedError if there is none, or if its files do not fit together."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        key = load_pem_private_key(_read(folder, AUTHORITY_KEY), None)
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        key = load_pem_private_key(_read(directory, AUTHORITY_KEY), None)
         assert isinstance(key, ec.EllipticCurvePrivateKey)
         self._key = key
         #: All that are trusted, newest first.
-        self.certificates = _trusted(folder)
+        self.certificates = _trusted(directory)
         #: The certificate of the authority that signs.
         self.current = self._own_certificate()
 
@@ -53,27 +53,27 @@ class Authority:
             if certificate.public_key() == self._key.public_key():
                 return certificate
         raise RefusedError(
-            f"{self.folder / AUTHORITY_KEY} fits no certificate in {self.folder / AUTHORITIES}; bring back the right"
-            f" file, or replace the authority (`matchengine cert ca --renew --dir {self.folder}`)"
+            f"{self.directory / AUTHORITY_KEY} fits no certificate in {self.directory / AUTHORITIES}; bring back"
+            f" the right file, or replace the authority (`matchengine cert ca --renew --dir {self.directory}`)"
         )
 
     def issue(self, identity: Identity, hosts: Sequence[str], days: int) -> Path:
-        """Make a key and a certificate, instead of earlier ones; returns their folder.
+        """Make a key and a certificate, instead of earlier ones; returns their directory.
 
         A certificate keeps the ``hosts`` of the one before it, if none are given.
         """
-        folder = self.folder / identity.name
-        known = _known(folder)
+        directory = self.directory / identity.name
+        known = _known(directory)
         if known is not None and (identity.role is AccessRole.NODE) != (known[0].role is AccessRole.NODE):
-            raise RefusedError(f"{folder} is for {known[0]}; choose another name")
+            raise RefusedError(f"{directory} is for {known[0]}; choose another name")
         given = hosts or (known[1] if known is not None else ())
         key = ec.generate_private_key(ec.SECP256R1())
         certificate = self._sign(identity, key, given, days)
-        _make_folder(folder)
-        _write(folder / AUTHORITIES, _pem(self.certificates))
-        _write(folder / KEY, _secret(key), mode=0o600)
-        _write(folder / CERTIFICATE, _pem([certificate]))
-        return folder
+        _make_directory(directory)
+        _write(directory / AUTHORITIES, _pem(self.certificates))
+        _write(directory / KEY, _secret(key), mode=0o600)
+        _write(directory / CERTIFICATE, _pem([certificate]))
+        return directory
 
     def _sign(
         self, identity: Identity, key: ec.EllipticCurvePrivateKey, hosts: Sequence[str], days: int
@@ -105,33 +105,33 @@ class Authority:
     def retire(self) -> int:
         """Trust only the newest authority; returns how many were forgotten.
 
-        RefusedError if a certificate in the folder is from one of the others, or if the newest does not sign yet.
+        RefusedError if a certificate in the directory is from one of the others, or if the newest does not sign yet.
         """
         if self.current is not self.certificates[0]:
             raise RefusedError(
-                f"the renewal of the authority in {self.folder} was interrupted; repeat it"
-                f" (`matchengine cert ca --renew --dir {self.folder}`), then make new certificates"
+                f"the renewal of the authority in {self.directory} was interrupted; repeat it"
+                f" (`matchengine cert ca --renew --dir {self.directory}`), then make new certificates"
             )
-        for path in sorted(self.folder.glob(f"*/{CERTIFICATE}")):
+        for path in sorted(self.directory.glob(f"*/{CERTIFICATE}")):
             certificate = x509.load_pem_x509_certificate(path.read_bytes())
             if certificate.issuer != self.current.subject:
                 raise RefusedError(f"{path} is from an older authority; make a new one before that is forgotten")
-        _distribute(self.folder, self.certificates[:1])
+        _distribute(self.directory, self.certificates[:1])
         return len(self.certificates) - 1
 
 
-def found_authority(folder: Path, days: int, *, renew: bool = False) -> Authority:
-    """Make an authority in ``folder``; with ``renew``, one that takes over from the authority there.
+def found_authority(directory: Path, days: int, *, renew: bool = False) -> Authority:
+    """Make an authority in ``directory``; with ``renew``, one that takes over from the authority there.
 
     Certificates of the earlier one stay trusted until :meth:`Authority.retire`.
     """
-    before = _trusted(folder) if renew else []
-    if not renew and (folder / AUTHORITY_KEY).exists():
-        raise RefusedError(f"{folder} has an authority already; --renew replaces it step by step (docs/security.md)")
-    if not renew and any(folder.glob(f"*/{CERTIFICATE}")):
+    before = _trusted(directory) if renew else []
+    if not renew and (directory / AUTHORITY_KEY).exists():
+        raise RefusedError(f"{directory} has an authority already; --renew replaces it step by step (docs/security.md)")
+    if not renew and any(directory.glob(f"*/{CERTIFICATE}")):
         raise RefusedError(
-            f"{folder} has certificates of an authority whose key is elsewhere; put {AUTHORITY_KEY} back, or choose "
-            "another folder: a new authority would make them worthless"
+            f"{directory} has certificates of an authority whose key is elsewhere; put {AUTHORITY_KEY} back, or choose "
+            "another directory: a new authority would make them worthless"
         )
     key = ec.generate_private_key(ec.SECP256R1())
     # Authorities that have one name would be mistaken for each other.
@@ -142,37 +142,37 @@ def found_authority(folder: Path, days: int, *, renew: bool = False) -> Authorit
         .add_extension(_usage(signs=True), critical=True)
         .sign(key, hashes.SHA256())
     )
-    _make_folder(folder)
+    _make_directory(directory)
     # The key comes last: if this is interrupted, the earlier authority still signs, and can be renewed again.  Without
-    # an earlier one the folder has no authority yet, and can be given one.
-    _distribute(folder, [certificate, *before])
-    _write(folder / AUTHORITY_KEY, _secret(key), mode=0o600)
-    return Authority(folder)
+    # an earlier one the directory has no authority yet, and can be given one.
+    _distribute(directory, [certificate, *before])
+    _write(directory / AUTHORITY_KEY, _secret(key), mode=0o600)
+    return Authority(directory)
 
 
-def _trusted(folder: Path) -> list[x509.Certificate]:
-    return x509.load_pem_x509_certificates(_read(folder, AUTHORITIES))
+def _trusted(directory: Path) -> list[x509.Certificate]:
+    return x509.load_pem_x509_certificates(_read(directory, AUTHORITIES))
 
 
-def _read(folder: Path, name: str) -> bytes:
+def _read(directory: Path, name: str) -> bytes:
     try:
-        return (folder / name).read_bytes()
+        return (directory / name).read_bytes()
     except FileNotFoundError:
         raise RefusedError(
-            f"{folder / name} does not exist; `matchengine cert ca --dir {folder}` makes an authority"
+            f"{directory / name} does not exist; `matchengine cert ca --dir {directory}` makes an authority"
         ) from None
 
 
-def _distribute(folder: Path, certificates: Sequence[x509.Certificate]) -> None:
-    """Have these trusted by all whose folders are here."""
-    for place in (folder, *(path.parent for path in folder.glob(f"*/{CERTIFICATE}"))):
+def _distribute(directory: Path, certificates: Sequence[x509.Certificate]) -> None:
+    """Have these trusted by all whose directories are here."""
+    for place in (directory, *(path.parent for path in directory.glob(f"*/{CERTIFICATE}"))):
         _write(place / AUTHORITIES, _pem(certificates))
 
 
-def _known(folder: Path) -> tuple[Identity, tuple[str, ...]] | None:
-    """For whom the certificate in ``folder`` is, and its hosts; None if there is none."""
+def _known(directory: Path) -> tuple[Identity, tuple[str, ...]] | None:
+    """For whom the certificate in ``directory`` is, and its hosts; None if there is none."""
     with suppress(FileNotFoundError):
-        certificate = x509.load_pem_x509_certificate((folder / CERTIFICATE).read_bytes())
+        certificate = x509.load_pem_x509_certificate((directory / CERTIFICATE).read_bytes())
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         identity = parse_identity(names.get_values_for_type(x509.UniformResourceIdentifier)[0])
         hosts = [str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress)]
@@ -256,10 +256,10 @@ def _write(path: Path, data: bytes, mode: int = 0o644) -> None:
     _sync(path.parent)
 
 
-def _make_folder(folder: Path) -> None:
-    """Make a durable folder for its owner alone, unless it is there."""
-    missing = [each for each in (folder, *folder.parents) if not each.exists()]
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+def _make_directory(directory: Path) -> None:
+    """Make a durable directory for its owner alone, unless it is there."""
+    missing = [each for each in (directory, *directory.parents) if not each.exists()]
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     for each in missing:
         _sync(each.parent)
 

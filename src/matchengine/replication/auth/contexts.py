@@ -1,4 +1,4 @@
-"""TLS for connections that do not use gRPC: the same folders, the same certificates."""
+"""TLS for connections that do not use gRPC: the same directories, the same certificates."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.expiry import CertificateExpiry, end_in
-from matchengine.replication.auth.folder import TlsFolder
 from matchengine.replication.auth.identity import Identity, parse_identity
 
 
-def server_contexts(tls: TlsFolder) -> Callable[[], ssl.SSLContext]:
+def server_contexts(tls: TlsDirectory) -> Callable[[], ssl.SSLContext]:
     """Returns the context for the next connection to a port at which clients have to show a certificate."""
     return lambda: tls.current.server_context
 
 
-def client_context(tls: TlsFolder) -> ssl.SSLContext:
+def client_context(tls: TlsDirectory) -> ssl.SSLContext:
     """For one connection to a node, whose name there is :data:`matchengine.replication.auth.identity.ANY_NODE`."""
     return tls.current.client_context
 

@@ -48,7 +48,7 @@ class Handshakes:
         """The protocol of a new connection."""
         return _Handshake(self)
 
-    def under_way(self) -> Iterable[_Handshake]:
+    def in_flight(self) -> Iterable[_Handshake]:
         """The handshakes that have not ended."""
         return self._open
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.auth.folder import AUTHORITIES, CERTIFICATE, KEY, read_credentials
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, read_credentials
 from matchengine.replication.auth.identity import ANY_NODE, Identity, parse_identity
 
 _TIMEOUT_S: Final = 5.0
@@ -21,18 +21,18 @@ _HAS_EXPIRED: Final = 10
 _HELLO: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, 4, 0, 0, 0, 0, 0))
 
 
-def explain_silence(address: str, folder: str) -> str:
-    """Why a client with the certificate in ``folder``, or with none, hears nothing from a node that listens.
+def explain_silence(address: str, directory: str) -> str:
+    """Why a client with the certificate in ``directory``, or with none, hears nothing from a node that listens.
 
     ``""`` if the reason is not TLS.
     """
     with contextlib.suppress(OSError), _connect(address, _SHORT_S) as plain:
-        if not folder:
+        if not directory:
             reason = f"{address} talks TLS, and this client has no certificate (option --tls)"
             return reason if _talks_tls(plain) else ""
         try:
-            read_credentials(Path(folder))  # the client's own certificate may have expired since its start
-            _shake_hands(plain, address, Path(folder))
+            read_credentials(Path(directory))  # the client's own certificate may have expired since its start
+            _shake_hands(plain, address, Path(directory))
         except (MatchEngineError, ValueError) as error:
             return str(error)
     return ""
@@ -49,26 +49,26 @@ def _talks_tls(plain: socket.socket) -> bool:
     return True
 
 
-def probe(address: str, folder: str) -> tuple[Identity, str]:
+def probe(address: str, directory: str) -> tuple[Identity, str]:
     """Whom the node at ``address`` shows a certificate for, and the version of TLS.
 
-    MatchEngineError says what keeps the client with the certificate in ``folder`` from talking to it.
+    MatchEngineError says what keeps the client with the certificate in ``directory`` from talking to it.
     """
     try:
         with _connect(address, _TIMEOUT_S) as plain:
-            return _shake_hands(plain, address, Path(folder))
+            return _shake_hands(plain, address, Path(directory))
     except OSError as error:
         raise MatchEngineError(f"nothing answers at {address}: {error.strerror or error}") from None
 
 
-def _shake_hands(plain: socket.socket, address: str, folder: Path) -> tuple[Identity, str]:
+def _shake_hands(plain: socket.socket, address: str, directory: Path) -> tuple[Identity, str]:
     """As :func:`probe`; TimeoutError if the node is silent, which has nothing to do with TLS."""
     try:
-        connection = _context(folder).wrap_socket(plain, server_hostname=ANY_NODE)
+        connection = _context(directory).wrap_socket(plain, server_hostname=ANY_NODE)
     except TimeoutError:
         raise
     except ssl.SSLCertVerificationError as error:
-        trusted = f"{folder / AUTHORITIES} has the authorities that are trusted here"
+        trusted = f"{directory / AUTHORITIES} has the authorities that are trusted here"
         hint = "`matchengine cert node` makes a new one" if error.verify_code == _HAS_EXPIRED else trusted
         raise MatchEngineError(
             f"the certificate of the node at {address} is not accepted: {error.verify_message}; {hint}"
@@ -90,10 +90,10 @@ def _connect(address: str, timeout_s: float) -> socket.socket:
     return socket.create_connection((host.strip("[]"), int(port)), timeout_s)
 
 
-def _context(folder: Path) -> ssl.SSLContext:
+def _context(directory: Path) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(folder / AUTHORITIES)
-    context.load_cert_chain(folder / CERTIFICATE, folder / KEY)
+    context.load_verify_locations(directory / AUTHORITIES)
+    context.load_cert_chain(directory / CERTIFICATE, directory / KEY)
     context.set_alpn_protocols(["h2"])
     return context
 

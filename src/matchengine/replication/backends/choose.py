@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 from pathlib import Path
 
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.hashicorp.hashicorp_engine import HashicorpEngine
 from matchengine.replication.backends.native.native_engine import NativeEngine
 from matchengine.replication.config import NodeConfig
@@ -15,7 +15,9 @@ from matchengine.replication.storage.data_dir import is_used
 from matchengine.util.bind_errors import reserve
 
 
-def make_engine(config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsFolder | None = None) -> Engine:
+def make_engine(
+    config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
+) -> Engine:
     """The engine named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
     if config.engine == EngineName.HASHICORP:
         return HashicorpEngine(config, machine, listener)

@@ -11,14 +11,14 @@ from typing import TypeAlias
 import grpc
 
 from matchengine.replication.auth.contexts import client_context
+from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.auth.expiry import CertificateExpiry
-from matchengine.replication.auth.folder import TlsFolder, current
 from matchengine.replication.auth.identity import session_name
 from matchengine.replication.auth.probe import explain_silence
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.grpc_endpoints import service_channel
 
-#: The folder of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
+#: The directory of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
 TlsPath: TypeAlias = str | os.PathLike[str]
 
 
@@ -40,9 +40,9 @@ class ClusterIdentity:
 
 
 class Channels:
-    """Opens a channel at the first use of an address and keeps it; ``tls`` is a folder with a certificate.
+    """Opens a channel at the first use of an address and keeps it; ``tls`` is a directory with a certificate.
 
-    When the files in the folder have changed, new calls get new channels, which show the new certificate.
+    When the files in the directory have changed, new calls get new channels, which show the new certificate.
     Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
     For ``max_unread_bytes`` and ``background`` see :func:`transport.grpc_endpoints.service_channel`.
     """
@@ -58,8 +58,8 @@ class Channels:
         self.cluster = cluster or ClusterIdentity()
         self._background = background
         self._max_unread_bytes = max_unread_bytes
-        self._folder = os.fspath(tls)
-        self._tls = TlsFolder(tls) if tls else None
+        self._directory = os.fspath(tls)
+        self._tls = TlsDirectory(tls) if tls else None
         self._credentials = current(self._tls)
         self._channels: dict[str, grpc.aio.Channel] = {}
         #: Calls that began before a change go on here; gRPC ends a connection that is not used.
@@ -91,7 +91,7 @@ class Channels:
 
     async def explain_silence(self, address: str) -> str:
         """What TLS has to do with it that the node at ``address`` does not answer; ``""`` if nothing."""
-        return await asyncio.to_thread(explain_silence, address, self._folder)
+        return await asyncio.to_thread(explain_silence, address, self._directory)
 
     async def close(self) -> None:
         """Close all of them."""

@@ -26,7 +26,7 @@ C = TypeVar("C")
 T = TypeVar("T")
 
 #: Time for a node that still reports to be the leader to make progress, in seconds.
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 
 
 _ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN)
@@ -193,15 +193,15 @@ class LoneCommand(Generic[C, T]):
         self.sequence = commands.take_sequence()
         self._commands = commands
         self._may_be_logged = False
-        self._is_under_way = False
+        self._is_in_flight = False
 
     def called(self) -> None:
         """A call with the command begins; :meth:`answered` or :meth:`failed` judges it."""
-        self._is_under_way = True
+        self._is_in_flight = True
 
     def answered(self, sequence: int, status: int) -> None:
         """Check an answer; raises MovedError if the command must be sent again, or the error that ended the session."""
-        self._is_under_way = False
+        self._is_in_flight = False
         check_status(sequence, status)
         if sequence != self.sequence:
             self._may_be_logged = True
@@ -214,7 +214,7 @@ class LoneCommand(Generic[C, T]):
         Raises RefusedError if the command was not executed, which frees its sequence.  Raises UnknownOutcomeError if
         the session must end: an earlier attempt may be in the log, and the next command would get its answer.
         """
-        self._is_under_way = False
+        self._is_in_flight = False
         if failure.may_retry:
             self._may_be_logged |= not failure.is_refusal
         elif self._may_be_logged:
@@ -225,7 +225,7 @@ class LoneCommand(Generic[C, T]):
 
     def take_back(self) -> bool:
         """Free the sequence when the caller stops waiting; False if a node may have the command."""
-        if self._may_be_logged or self._is_under_way:
+        if self._may_be_logged or self._is_in_flight:
             return False
         self._commands.give_back(self.sequence)
         return True
@@ -243,7 +243,7 @@ class Suspicion(Enum):
     GONE = 2
 
 
-class Patience:
+class ProgressTimeout:
     """Tells a slow node from a dead one, by the progress of its stream every ``interval_s``."""
 
     def __init__(self, interval_s: float, progress: int) -> None:
@@ -258,4 +258,4 @@ class Patience:
             self._silent_s = 0.0
             return Suspicion.NONE
         self._silent_s += self._interval_s
-        return Suspicion.GONE if self._silent_s >= PATIENCE_S else Suspicion.SILENT
+        return Suspicion.GONE if self._silent_s >= TIMEOUT_S else Suspicion.SILENT

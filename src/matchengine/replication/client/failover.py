@@ -25,7 +25,7 @@ from matchengine.errors import MatchEngineError, SessionRefusedError
 from matchengine.replication.client.command_queue import (
     CommandQueue,
     MovedError,
-    Patience,
+    ProgressTimeout,
     Suspicion,
     check_status,
     status_name,
@@ -197,17 +197,17 @@ class SessionDriver(Generic[C, T]):
         self.streams += 1
         self._stream = self._owner.open_stream(self.leader)
         self._stream.write()
-        self._watch(attempt, Patience(ATTEMPT_S, self.commands.progress))
+        self._watch(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress))
 
     # --- silence ---------------------------------------------------------------------------
 
-    def _watch(self, attempt: int, patience: Patience) -> None:
+    def _watch(self, attempt: int, timeout: ProgressTimeout) -> None:
         """Leave a silent node that owes answers: at once if it no longer leads, otherwise after more time."""
 
         def look() -> None:
             if self._attempt != attempt:
                 return
-            suspicion = patience.look(self.commands.in_flight, self.commands.progress)
+            suspicion = timeout.look(self.commands.in_flight, self.commands.progress)
             if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self._search.is_on):
                 self._look_again("")
                 return

@@ -18,7 +18,7 @@ from matchengine.replication.client.member_status import go_duration_ms
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 #: A node is given up if no leader has reached it for so long.  A snapshot may take longer: heartbeats go on beside it.
-PATIENCE_S: Final = 15.0
+TIMEOUT_S: Final = 15.0
 #: In each round the node has to reach the last committed entry of its start.  After a short one it misses only what was
 #: committed in that time.
 SHORT_ROUND_S: Final = 1.0
@@ -85,9 +85,9 @@ class Joining:
             if applied >= target:
                 return
             silence_ms = go_duration_ms(stats.get("last_contact", ""))
-            if silence_ms is not None and silence_ms < PATIENCE_S * 1000:
+            if silence_ms is not None and silence_ms < TIMEOUT_S * 1000:
                 heard = self._clock()
-            elif self._clock() - heard >= PATIENCE_S:
+            elif self._clock() - heard >= TIMEOUT_S:
                 raise RefusedError(self._trouble(does_answer=bool(stats)))
             self._report(f"{self._id} has executed {applied:,} of {target:,} entries")
             await asyncio.sleep(_PAUSE_S)
@@ -99,7 +99,7 @@ class Joining:
 
     async def _committed(self) -> int:
         """The last committed entry; finds the new leader if there was an election."""
-        deadline = self._clock() + PATIENCE_S
+        deadline = self._clock() + TIMEOUT_S
         while self._clock() < deadline:
             # The leader may run at another address than the members know.
             addresses = list({self._leader, *(server.address for server in self._members.values())})
@@ -113,7 +113,7 @@ class Joining:
                 _, self._leader, committed = max(leading)
                 return committed
             await asyncio.sleep(_PAUSE_S)
-        raise MatchEngineError(f"the cluster has had no leader for {PATIENCE_S:.0f} s")
+        raise MatchEngineError(f"the cluster has had no leader for {TIMEOUT_S:.0f} s")
 
     async def _has_node(self, leader: str) -> bool:
         """Whether the new node is one of this leader's members, which tells it from the leader of another cluster."""

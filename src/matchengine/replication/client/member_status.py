@@ -174,17 +174,17 @@ def _suffrage(server: GetConfigurationResponse.Server) -> MemberSuffrage:
     return MemberSuffrage.VOTER if server.suffrage == GetConfigurationResponse.Server.VOTER else MemberSuffrage.NONVOTER
 
 
-async def look(admin: Admin, addresses: Sequence[str], patience_s: float, *, with_hashes: bool = True) -> ClusterStatus:
+async def look(admin: Admin, addresses: Sequence[str], timeout_s: float, *, with_hashes: bool = True) -> ClusterStatus:
     """Ask the named nodes and all other members for their status.
 
-    Repeats this for about ``patience_s``, until all hashes are known for a common index.  Without ``with_hashes`` it
+    Repeats this for about ``timeout_s``, until all hashes are known for a common index.  Without ``with_hashes`` it
     does not ask for hashes, which take the nodes some time.
     """
     ids = await known_members(admin, addresses)
     everyone = [*dict.fromkeys((*addresses, *ids))]
     found = ClusterStatus()
     clock = asyncio.get_running_loop().time
-    deadline = clock() + patience_s
+    deadline = clock() + timeout_s
     while True:
         asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
         found.note(_of_one_cluster(_each_once(await asyncio.gather(*asked)), ids))

@@ -238,7 +238,7 @@ class ClientSession(Generic[C, A]):
         return future
 
     async def alone(self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]]) -> R:
-        """Send one command by a call of its own, while nothing else is under way.
+        """Send one command by a call of its own, while nothing else is in flight.
 
         ``call(channel, session id, sequence, acknowledged)`` is repeated until it is answered.  Giving up before that
         ends the session if a node may have the command: the sequence's outcome is unknown, so none may follow it.
@@ -286,7 +286,7 @@ class ClientSession(Generic[C, A]):
                 return response
 
     async def close(self) -> None:
-        """End the session at the cluster, if that is quickly done; commands under way fail with StoppedError."""
+        """End the session at the cluster, if that is quickly done; commands in flight fail with StoppedError."""
         if not self.session_id:
             return
         self.driver.end(StoppedError("the client was closed"))
@@ -435,8 +435,8 @@ class SessionClient(Generic[C, A]):
 
     Use it as an async context manager, or call :meth:`open` and :meth:`close`.  ``addresses`` is
     ``"host:port,…"`` or a sequence; one that answers is enough.  ``window`` bounds the commands
-    under way, ``timeout_s`` how long a call waits, or how long nothing may come of a long answer.
-    ``tls`` is the folder of a certificate (``docs/security.md``), ``cluster`` the one to which the client keeps.
+    in flight, ``timeout_s`` how long a call waits, or how long nothing may come of a long answer.
+    ``tls`` is the directory of a certificate (``docs/security.md``), ``cluster`` the one to which the client keeps.
     """
 
     def __init__(

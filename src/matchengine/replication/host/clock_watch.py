@@ -19,7 +19,7 @@ import grpc
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
 from matchengine.replication.admission.looks import next_look
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure
 from matchengine.replication.contracts.state_machine import StateMachine
@@ -53,7 +53,7 @@ class ComparingNode(Protocol):
 
     config: NodeConfig
     machine: StateMachine
-    tls: TlsFolder | None
+    tls: TlsDirectory | None
 
     @property
     def is_leader(self) -> bool:

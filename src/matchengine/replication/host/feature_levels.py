@@ -10,7 +10,7 @@ from typing import Final, Protocol
 import msgspec
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_name
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Outcome
@@ -20,7 +20,7 @@ from matchengine.replication.host.peer_calls import ask_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index, Server
 from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
-from matchengine.util.shielding import outlast
+from matchengine.util.shielding import shield
 
 logger = logging.getLogger(__name__)
 
@@ -48,7 +48,7 @@ class LeveledNode(Protocol):
 
     config: NodeConfig
     machine: StateMachine
-    tls: TlsFolder | None
+    tls: TlsDirectory | None
 
     @property
     def is_leader(self) -> bool:
@@ -173,7 +173,7 @@ class FeatureLevels:
             if (now.term, now.configuration_index) != (before.term, before.configuration_index):
                 raise BusyError("the membership changed during the check of the feature levels; try again")
             # An operator who gives up does not take the entry back, and a node that joins has to execute its level.
-            outcome = await outlast(self._node.propose_envelope(_raising(target)))
+            outcome = await shield(self._node.propose_envelope(_raising(target)))
             text = "feature level %(level)s is in force since index %(index)d; it was %(before)s"
             logger.info(text, {"level": target, "index": outcome.index, "before": active})
             return Upgrade(active, self._require_active(), outcome.index, members)
@@ -215,7 +215,7 @@ class FeatureLevels:
             if change.kind in _ADDING:
                 await self._require_able(change)
                 # The levels must not rise before it is a member, which an upgrade would ask.
-                return (await outlast(begin())).index
+                return (await shield(begin())).index
             changing = begin()
         return (await changing).index
 

@@ -14,7 +14,7 @@ import grpc
 import msgspec
 
 from matchengine.errors import NotLeaderError
-from matchengine.replication.auth.folder import TlsFolder, current
+from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host.futures import settler
@@ -30,7 +30,7 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 class LeaderReader:
     """Asks the leader for read indexes, over one channel; reads that come together share a question."""
 
-    def __init__(self, timeout_s: float, tls: TlsFolder | None = None) -> None:
+    def __init__(self, timeout_s: float, tls: TlsDirectory | None = None) -> None:
         self._timeout_s = timeout_s
         self._tls = tls
         self._credentials = current(tls)
@@ -38,7 +38,7 @@ class LeaderReader:
         self._channel: grpc.aio.Channel | None = None
         self._is_closed = False
         self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)))
-        #: Questions under way, and channels that are closing.
+        #: Questions in flight, and channels that are closing.
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def read_index(self, address: str) -> int:
@@ -118,7 +118,7 @@ class Announcement(msgspec.Struct, frozen=True):
     cluster_id: str = ""
 
 
-async def ask_levels(address: str, timeout_s: float, tls: TlsFolder | None = None) -> Announcement | None:
+async def ask_levels(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> Announcement | None:
     """The highest feature levels of the node at ``address``; None if it does not answer in time.
 
     Older programs and HashiCorp Raft report none, which counts as level 0.0.
@@ -132,7 +132,7 @@ async def ask_levels(address: str, timeout_s: float, tls: TlsFolder | None = Non
     return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id)
 
 
-async def ask_order_entry(address: str, timeout_s: float, tls: TlsFolder | None = None) -> str:
+async def ask_order_entry(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> str:
     """The address for binary order entry of the node at ``address``; "" if it has none or does not answer in time."""
     async with service_channel(address, tls) as channel:
         try:

@@ -27,11 +27,11 @@ from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.fair_turns import FairTurns
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
 from matchengine.replication.admission.open_calls import OpenCalls
+from matchengine.replication.admission.pauses import Pauses, Turn
 from matchengine.replication.admission.port_watch import PortWatch
 from matchengine.replication.admission.request_memory import NodeMemory
 from matchengine.replication.admission.session_limit import SessionLimit
-from matchengine.replication.admission.standstills import Standstills, Turn
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.backends.choose import make_engine, reserve_ports
 from matchengine.replication.backends.cluster_identity import keep_identity
@@ -55,7 +55,7 @@ from matchengine.replication.sessions import SessionCommand, SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
 from matchengine.util.bind_errors import bind_failure
-from matchengine.util.shielding import outlast, outlast_opening
+from matchengine.util.shielding import shield, shield_opening
 
 logger = logging.getLogger(__name__)
 
@@ -122,10 +122,10 @@ class RaftNode:
         self.request_memory = NodeMemory(config.request_memory * 2**20)
         self.port_watch = PortWatch(config, self.status)
         self._calls = OpenCalls()
-        self._standstills = Standstills()
+        self._pauses = Pauses()
         self._copying = asyncio.Lock()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
-        self._snapshots = Standstills()
+        self._snapshots = Pauses()
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
         self._companions: set[asyncio.Task[None]] = set()
         self._endpoints: list[Endpoint] = []
@@ -157,7 +157,7 @@ class RaftNode:
         self._loop = asyncio.get_running_loop()
         self._reader = LeaderReader(self.config.timing.election_timeout_ms / 1000, self.tls)
         # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
-        with await outlast_opening(asyncio.to_thread(reserve_ports, self.config)):
+        with await shield_opening(asyncio.to_thread(reserve_ports, self.config)):
             await self._engine.open()
         if isinstance(self.machine, SessionMachine):
             self.run_until_stopped(keep_identity(self.machine, self._engine))
@@ -205,7 +205,7 @@ class RaftNode:
         # gRPC logs an error if its start is cancelled, as by a SIGTERM; the start is quick.
         await asyncio.shield(self._server.start())
 
-    async def _bind(self, address: str, tls: TlsFolder | None) -> None:
+    async def _bind(self, address: str, tls: TlsDirectory | None) -> None:
         field = "listen" if self.config.listen else "address"
         try:
             add_port(self._server, address, tls)
@@ -238,8 +238,8 @@ class RaftNode:
     async def _leave(self, linger_s: float) -> None:
         if self.is_leader:
             with contextlib.suppress(MatchEngineError, TimeoutError):
-                patience = 2 * self.config.timing.election_timeout_ms / 1000
-                await asyncio.wait_for(self.transfer_leadership(), patience)
+                timeout = 2 * self.config.timing.election_timeout_ms / 1000
+                await asyncio.wait_for(self.transfer_leadership(), timeout)
         await self._shut_down(linger_s)
 
     async def wait_stopped(self) -> None:
@@ -259,7 +259,7 @@ class RaftNode:
         await self._release(self._server.stop(grace=0.5))
         await self._release(self._reader.close())
         await self._release(self._engine.close())
-        self._end_companions()  # those of a start that was still under way
+        self._end_companions()  # those of a start that was still in progress
         self._stopped.set()
 
     def _end_companions(self) -> None:
@@ -439,7 +439,7 @@ class RaftNode:
         async with self._snapshots.turn() as turn:
             began = time.monotonic()
             try:
-                return (await outlast(self._asked(self._replica.snapshot))).index
+                return (await shield(self._asked(self._replica.snapshot))).index
             finally:
                 turn.spend_on_snapshot(time.monotonic() - began)
 
@@ -449,15 +449,15 @@ class RaftNode:
         For what takes long: it runs on a thread, and entries wait meanwhile.  Raises BusyError while the machine
         is being replaced by a snapshot, and for a client that has done so too much.
         """
-        async with self._standstills.turn() as turn:
+        async with self._pauses.turn() as turn:
             return await self._examine(look, turn)
 
     async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
         """As :meth:`examine`, but entries wait only for ``copy()``; the function that it returns runs beside them."""
         # One copy at a time, because each is as large as the state.
-        async with self._standstills.turn() as turn, self._copying:
+        async with self._pauses.turn() as turn, self._copying:
             index, look = await self._examine(copy, turn, is_copy=True)
-            return index, await outlast(asyncio.to_thread(turn.timed(look)))
+            return index, await shield(asyncio.to_thread(turn.timed(look)))
 
     async def _examine(self, look: Callable[[], T], turn: Turn, *, is_copy: bool = False) -> tuple[Index, T]:
         given_up = threading.Event()
@@ -470,7 +470,7 @@ class RaftNode:
         timed = turn.timed(look_if_wanted, is_copy=is_copy)
         asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._engine.replica.examine(timed, done))
         # Until it ends, the client has its turn: otherwise short deadlines would get around the limit.
-        return await outlast(asked, given_up.set)
+        return await shield(asked, given_up.set)
 
     async def status(self) -> EngineStatus:
         """The current status of this node."""
@@ -557,11 +557,11 @@ class RaftNode:
         return self._engine.replica.machine_is_readable
 
 
-def _open_tls(config: NodeConfig) -> TlsFolder | None:
+def _open_tls(config: NodeConfig) -> TlsDirectory | None:
     """The node's certificate; ValueError if it cannot be used, or is for somebody else."""
     if not config.tls:
         return None
-    tls = TlsFolder(config.tls)
+    tls = TlsDirectory(config.tls)
     found = tls.current.identity
     if found != Identity(AccessRole.NODE, config.id):
         raise ValueError(

@@ -6,7 +6,7 @@ large command always goes out at once, in an entry of its own, and compressed.
 Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
 proposed also when leadership is lost or the node stops: the engine then refuses them.  An error of an entry means for
 each of its commands what it would mean for an entry of its own.  Memory is bounded: at most one entry's worth of
-commands waits, and the engine bounds what is under way by bytes.
+commands waits, and the engine bounds what is in flight by bytes.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Decides when the small commands that wait go to the engine, as one group.
 
 A round of appends, syncs and answers costs the same for one command as for many.  While there are few clients, commands
-go at the end of the turn in which they came, unless two groups are under way.  The engine would not have begun with
-them earlier.  A crowd of clients has one group under way.  When it is done, the next one waits a moment for the clients
+go at the end of the turn in which they came, unless two groups are in flight.  The engine would not have begun with
+them earlier.  A crowd of clients has one group in flight.  When it is done, the next one waits a moment for the clients
 that have just been answered.  Otherwise a few late ones would take a round for themselves, and all others would wait
 for it.  Clients that send at their own pace do not come back so soon, and after a few such waits the node seldom waits.
 
@@ -42,7 +42,7 @@ class Scheduler(Protocol):
 
 
 class GroupingLimits(msgspec.Struct, frozen=True):
-    """So many ``groups`` may be under way while fewer clients than a ``crowd`` have commands without an outcome.
+    """So many ``groups`` may be in flight while fewer clients than a ``crowd`` have commands without an outcome.
 
     A crowd is awaited for ``pause_s``.  If the node has worked for ``busy_s`` per pause, it is still sending answers
     and reading commands, and another pause follows, up to so many ``pauses``.
@@ -68,7 +68,7 @@ class Grouping:
         self._scheduler = scheduler
         self._limits = limits
         self._waiting: set[Hashable] = set()
-        #: The groups under way, and the sum of their clients.
+        #: The groups in flight, and the sum of their clients.
         self._groups = 0
         self._clients = 0
         #: How many clients the next group waits for; 0 if it waits for none.

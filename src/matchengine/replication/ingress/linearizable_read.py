@@ -40,7 +40,7 @@ async def wait_readable(node: ReadSource, index: Index) -> Index:
 # fail, be repeated by their clients, and fail again.
 #
 # Rules of this file.  A read gets the answer to a question that was sent after the read had arrived (thesis, section
-# 6.4).  One question to the known leader is under way at most.
+# 6.4).  One question to the known leader is in flight at most.
 
 
 class SharedReads:
@@ -48,7 +48,7 @@ class SharedReads:
 
     def __init__(self, ask: Callable[[str, Settle[Index]], None]) -> None:
         self._ask = ask
-        #: Where the last question is under way; "" when it has ended.
+        #: Where the last question is in flight; "" when it has ended.
         self._asked = ""
         self._questions = 0
         #: The reads that have arrived since it was sent.

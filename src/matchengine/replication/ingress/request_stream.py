@@ -1,4 +1,4 @@
-"""Requests that become log entries: one by one, or in a stream that keeps many under way.
+"""Requests that become log entries: one by one, or in a stream that keeps many in flight.
 
 A stream proposes each request as soon as it has been read and answers strictly in the order of the requests, large
 answers in slices.  The first failure ends the stream, after all earlier answers were written, with that failure's

@@ -127,7 +127,7 @@ class Leadership:
     # --- membership ------------------------------------------------------------------------
 
     def change(self, key: int, change: ChangeMembership) -> None:
-        """Make a membership change now or after those under way, or refuse it."""
+        """Make a membership change now or after those in progress, or refuse it."""
         if self._is_closed(key):
             return
         if len(self.waiting_changes) >= self._core.config.max_waiting_changes:
@@ -458,7 +458,7 @@ class Leadership:
             return
         if self._leave_by is None:
             self._leave_by = core.now + core.pace.election_timeout
-        # Entries after its removal are still under way.  Once they are committed, a follower has the whole log and can
+        # Entries after its removal are still in flight.  Once they are committed, a follower has the whole log and can
         # succeed at once.  But clients wait meanwhile, so there is a limit.
         if log.applied == log.last_index or core.now >= self._leave_by:
             self._name_successor()

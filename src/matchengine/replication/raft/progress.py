@@ -80,7 +80,7 @@ class Progress:
         #: The next append begins here.
         self.next = next_index
         self.mode = Mode.PROBE
-        #: Under way in PROBE only, also while a snapshot is tried.
+        #: In flight in PROBE only, also while a snapshot is tried.
         self.search = MatchSearch()
         #: The probe or snapshot that is in flight; in PROBE only its answer moves ``next`` back.
         self.outstanding: AppendEntries | InstallSnapshot | None = None

@@ -102,7 +102,7 @@ class MachineService(MachineServicer):
         _requests: object,
         context: grpc.aio.ServicerContext[machine_pb2.ApplyRequest, machine_pb2.ApplyResponse],
     ) -> None:
-        """Execute commands in order, many under way."""
+        """Execute commands in order, many in flight."""
         await answer_stream(self._commands, context)
 
     @unary

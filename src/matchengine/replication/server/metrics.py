@@ -20,7 +20,7 @@ from prometheus_client.process_collector import ProcessCollector
 from prometheus_client.registry import Collector
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.auth.folder import current
+from matchengine.replication.auth.directory import current
 from matchengine.replication.raft.progress import Mode
 from matchengine.replication.raft.types import Role
 from matchengine.util.histogram import BOUNDS_S, Histogram
@@ -36,7 +36,7 @@ _TOTAL: Final = "_total"
 _FRESH_S: Final = 1.0
 #: How long a page waits for a disk that hangs, or for a state machine that is being restored, before it leaves out what
 #: they know.
-_PATIENCE_S: Final = 0.5
+_TIMEOUT_S: Final = 0.5
 
 
 class MetricsPage:
@@ -44,7 +44,7 @@ class MetricsPage:
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
-        self._folder = _Folder(Path(node.config.data_dir))
+        self._directory = _Directory(Path(node.config.data_dir))
         self._process = ProcessCollector(registry=None)
         self._making = asyncio.Lock()
         self._page = b""
@@ -61,7 +61,7 @@ class MetricsPage:
 
     async def make(self) -> bytes:
         """A new page."""
-        families = await self._folder.look()
+        families = await self._directory.look()
         status = await self._node.status()
         is_readable = await self._is_readable()
         families += self._process.collect()
@@ -78,7 +78,7 @@ class MetricsPage:
     async def _is_readable(self) -> bool:
         """Wait for the end of a command that is half executed; False if that takes long."""
         try:
-            async with asyncio.timeout(_PATIENCE_S):
+            async with asyncio.timeout(_TIMEOUT_S):
                 await self._node.wait_applied(0)
         except (TimeoutError, MatchEngineError):
             return False
@@ -96,18 +96,18 @@ class _Families(Collector):
         return self._families
 
 
-class _Folder:
-    """Looks at the node's folder on a thread, and at one time only, because the disk may hang."""
+class _Directory:
+    """Looks at the node's directory on a thread, and at one time only, because the disk may hang."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._look: asyncio.Future[tuple[int, int]] | None = None
 
     async def look(self) -> list[Metric]:
-        """Bytes of the folder and free bytes; nothing from a disk that does not answer."""
+        """Bytes of the directory and free bytes; nothing from a disk that does not answer."""
         if self._look is None:
             self._look = asyncio.ensure_future(asyncio.to_thread(_sizes, self._path))
-        done, _ = await asyncio.wait([self._look], timeout=_PATIENCE_S)
+        done, _ = await asyncio.wait([self._look], timeout=_TIMEOUT_S)
         if not done:
             return []
         look, self._look = self._look, None
@@ -115,17 +115,17 @@ class _Folder:
             return []
         used, free = look.result()
         return [
-            _family("data_bytes", "Disk space that the node's folder takes.", used),
-            _family("disk_free_bytes", "Disk space that is left for the node's folder.", free),
+            _family("data_bytes", "Disk space that the node's directory takes.", used),
+            _family("disk_free_bytes", "Disk space that is left for the node's directory.", free),
         ]
 
 
 def _sizes(path: Path) -> tuple[int, int]:
     used = 0
-    for folder, _, names in os.walk(path):
+    for directory, _, names in os.walk(path):
         for name in names:
             try:
-                used += os.stat(os.path.join(folder, name)).st_blocks * 512
+                used += os.stat(os.path.join(directory, name)).st_blocks * 512
             except FileNotFoundError:
                 continue  # the log has just dropped it
     disk = os.statvfs(path)
@@ -224,7 +224,7 @@ def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
     yield _family("peer_contact_seconds", "On the leader: time since a follower's last answer.", ages, "peer")
     waits = {peer.id: peer.unanswered_for * tick_s for peer in status.peers}
-    text = "On the leader: how long entries have been under way to a follower without an answer."
+    text = "On the leader: how long entries have been in flight to a follower without an answer."
     yield _family("peer_wait_seconds", text, waits, "peer")
     sizes = {peer.id: peer.inflight_bytes for peer in status.peers}
     yield _family("peer_inflight_bytes", "On the leader: the size of these entries.", sizes, "peer")

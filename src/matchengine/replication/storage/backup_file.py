@@ -62,7 +62,7 @@ def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader
     _require_new(path)
     try:
         # Only this user may read it: it has the ids of open sessions, with which anyone could trade in them.  The name
-        # is its own, because another backup to the same path may be under way.
+        # is its own, because another backup to the same path may be in progress.
         descriptor, name = mkstemp(TEMPORARY_SUFFIX, f"{path.name}.", path.parent)
     except OSError as error:
         raise RefusedError(f"{path}: cannot be written: {error.strerror}") from error

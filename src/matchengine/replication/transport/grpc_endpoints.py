@@ -1,6 +1,6 @@
 """Both ends of every gRPC connection: all channels and the port of a node are made here, with their options.
 
-With a :class:`~auth.folder.TlsFolder`, both ends show their certificates and verify each other's.
+With a :class:`~auth.directory.TlsDirectory`, both ends show their certificates and verify each other's.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import grpc
 
 from matchengine.replication.admission.background_calls import InBackground
 from matchengine.replication.admission.guard import Guard
-from matchengine.replication.auth.folder import Credentials, TlsFolder
+from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
 from matchengine.util.answers import MAX_MESSAGE_BYTES
@@ -83,12 +83,12 @@ _SERVER_OPTIONS: Final = (
     # A second process must not get a part of the connections.
     ("grpc.so_reuseport", 0),
 )
-#: A client with a renewed certificate shows it only on a new connection.  Calls under way go on where they are.
+#: A client with a renewed certificate shows it only on a new connection.  Calls in flight go on where they are.
 _TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
 def service_channel(
-    address: str, tls: TlsFolder | None = None, max_unread_bytes: int | None = None, *, background: bool = False
+    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None, *, background: bool = False
 ) -> grpc.aio.Channel:
     """A channel to the services of the node at ``address``, for clients and for other nodes.
 
@@ -101,7 +101,9 @@ def service_channel(
     return _channel(address, tuple(options.items()), tls, ANY_NODE, [InBackground()] if background else None)
 
 
-def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, server_id: str = "") -> grpc.aio.Channel:
+def peer_channel(
+    address: str, connect_s: float, tls: TlsDirectory | None = None, server_id: str = ""
+) -> grpc.aio.Channel:
     """A channel to the Raft transport of the peer at ``address``.
 
     One attempt to connect may take ``connect_s``, and half a second at the least.  With ``tls``, only the node
@@ -112,7 +114,7 @@ def peer_channel(address: str, connect_s: float, tls: TlsFolder | None = None, s
 
 
 def _channel(
-    address: str, options: _Options, tls: TlsFolder | None, host: str, interceptors: list[InBackground] | None = None
+    address: str, options: _Options, tls: TlsDirectory | None, host: str, interceptors: list[InBackground] | None = None
 ) -> grpc.aio.Channel:
     """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
@@ -163,7 +165,7 @@ class _Services:
         return getattr(self._server, name)
 
 
-def add_port(server: grpc.aio.Server, address: str, tls: TlsFolder | None = None) -> None:
+def add_port(server: grpc.aio.Server, address: str, tls: TlsDirectory | None = None) -> None:
     """Have ``server`` listen at ``address``; raises RuntimeError when that cannot be bound."""
     if tls is None:
         server.add_insecure_port(address)
@@ -171,8 +173,8 @@ def add_port(server: grpc.aio.Server, address: str, tls: TlsFolder | None = None
         server.add_secure_port(address, _server_credentials(tls))
 
 
-def _server_credentials(tls: TlsFolder) -> grpc.ServerCredentials:
-    """Credentials that are those of the folder at every new connection, which needs a client's certificate."""
+def _server_credentials(tls: TlsDirectory) -> grpc.ServerCredentials:
+    """Credentials that are those of the directory at every new connection, which needs a client's certificate."""
     served = tls.current
 
     def newer() -> grpc.ServerCertificateConfiguration | None:

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeAlias
 import grpc
 import msgspec
 
-from matchengine.replication.auth.folder import TlsFolder, current
+from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.raft.messages import (
     AppendEntries,
     InstallSnapshot,
@@ -92,7 +92,7 @@ class GrpcNetwork:
         timing: Timing,
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
-        tls: TlsFolder | None = None,
+        tls: TlsDirectory | None = None,
         cluster_id: Callable[[], str] = str,
     ) -> None:
         self._cluster_id = cluster_id
@@ -163,7 +163,7 @@ class _Peer:
         deadlines: _Deadlines,
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
-        tls: TlsFolder | None,
+        tls: TlsDirectory | None,
         cluster_id: Callable[[], str],
     ) -> None:
         self.id = server.id

@@ -68,11 +68,11 @@ _REMIND_S: Final = 60.0
 
 
 class Reachability:
-    """One peer, which counts as unreachable when its calls have failed for ``patience_s`` without an answer."""
+    """One peer, which counts as unreachable when its calls have failed for ``timeout_s`` without an answer."""
 
-    def __init__(self, server_id: ServerId, address: str, patience_s: float, clock: Callable[[], float]) -> None:
+    def __init__(self, server_id: ServerId, address: str, timeout_s: float, clock: Callable[[], float]) -> None:
         self._peer = {"peer": server_id, "address": address}
-        self._patience_s = patience_s
+        self._timeout_s = timeout_s
         self._clock = clock
         self._silent_since: float | None = None
         self._told_at: float | None = None
@@ -90,7 +90,7 @@ class Reachability:
         if self._silent_since is None:
             self._silent_since = now
         silent_s = now - self._silent_since
-        if silent_s >= self._patience_s and (self._told_at is None or now - self._told_at >= _REMIND_S):
+        if silent_s >= self._timeout_s and (self._told_at is None or now - self._told_at >= _REMIND_S):
             self._told_at = now
             text = "peer %(peer)s at %(address)s has not answered for %(seconds).1f s: %(reason)s"
             _logger.warning(text, {**self._peer, "seconds": silent_s, "reason": reason})

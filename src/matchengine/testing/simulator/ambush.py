@@ -1,4 +1,4 @@
-"""Faults that wait for their moment: a leader just elected, a change pending, a snapshot under way, a log just cut.
+"""Faults that wait for their moment: a leader just elected, a change pending, a snapshot in progress, a log just cut.
 
 By chance alone such moments are rarely hit, since each lasts some milliseconds.  A trap is set by the schedule like
 any other fault and draws from a stream of its own; it strikes when its moment comes, at the node to which that happens.
@@ -169,7 +169,7 @@ class Ambushes:
         return self._faults.hold([(other, host.id) for other in others], chance)
 
     def hold_appends(self, host: Host, chance: Chance) -> str:
-        """Delay the appends to the server, also those under way, but no other messages."""
+        """Delay the appends to the server, also those in progress, but no other messages."""
         until = self._world.timeline.now + chance.skewed(50 * MS, 2 * SECOND)
         for other in self._world.hosts:
             if other != host.id:

@@ -122,8 +122,8 @@ class BranchCoverage:
             self.text = self._describe()
 
     def _describe(self) -> str:
-        with tempfile.TemporaryDirectory() as folder:
-            place = Path(folder, "coverage.json")
+        with tempfile.TemporaryDirectory() as directory:
+            place = Path(directory, "coverage.json")
             self._coverage.json_report(outfile=str(place))
             report = json.loads(place.read_text())
         totals = report["totals"]

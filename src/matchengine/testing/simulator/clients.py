@@ -1,6 +1,6 @@
 """Clients of a simulated cluster: the real session logic, on simulated connections.
 
-A client finds the leader, opens a session, keeps a window of commands under way, follows the leader when it
+A client finds the leader, opens a session, keeps a window of commands in flight, follows the leader when it
 moves, and reads at any node.  What it was told is handed to the checkers.
 """
 
@@ -34,7 +34,7 @@ from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
 
-#: How often a command is sent by a call of its own when nothing else is under way, and how often the client gives up
+#: How often a command is sent by a call of its own when nothing else is in flight, and how often the client gives up
 #: on its answer after this time.
 _ALONE: Final = 0.2
 _GIVEN_UP: Final = 0.05
@@ -42,7 +42,7 @@ _GIVEN_UP_S: Final = 1.0
 _PAUSE_S: Final = 0.01
 #: How long a client rests whose session is kept by its keep-alives alone.
 _SLEEP_US: Final = (1 * SECOND, 30 * SECOND)
-#: What a client that sends commands in long bursts may have under way.
+#: What a client that sends commands in long bursts may have in flight.
 _LONG_WINDOW: Final = 32
 
 
@@ -115,7 +115,7 @@ class SimulatedClient:
 
     @property
     def is_resting(self) -> bool:
-        """Whether no command is under way."""
+        """Whether no command is in flight."""
         return not self.queue and not self._session.is_alone
 
     @property
@@ -215,11 +215,11 @@ class SimulatedSession:
 
     @property
     def is_alone(self) -> bool:
-        """Whether a command is under way beside the stream."""
+        """Whether a command is in flight beside the stream."""
         return self._lone is not None
 
     def send_alone(self, ticket: Ticket) -> None:
-        """Send one command by calls of its own, while nothing else is under way."""
+        """Send one command by calls of its own, while nothing else is in flight."""
         self._lone = lone = _Lone(self, ticket)
         lone.send()
         if self._chance.happens(_GIVEN_UP):
@@ -309,7 +309,7 @@ class SimulatedSession:
         self.client.over(error)
 
     def call(self, address: str, ask: Callable[[SimulatedServices, Reply], None], done: Reply) -> None:
-        """Ask the services of one node, with a client's patience."""
+        """Ask the services of one node, with a client's timeout."""
         self._network.call(self.client.id, address, round(ATTEMPT_S * SECOND), ask, done)
 
 

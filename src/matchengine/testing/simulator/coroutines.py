@@ -55,7 +55,7 @@ class Coroutines:
 
 
 class SimulatedTask:
-    """One coroutine under way for ``caller``; ``wake`` says that what it waits for is there."""
+    """One coroutine in progress for ``caller``; ``wake`` says that what it waits for is there."""
 
     __slots__ = ("_wake", "caller", "work")
 

@@ -92,7 +92,7 @@ class Claims:
         return twin
 
     def crash(self) -> None:
-        """Writes under way may have been done or not, so what they remove is not expected any more."""
+        """Writes in progress may have been done or not, so what they remove is not expected any more."""
         for write in self.pending:
             if write.reset is not None:
                 self.terms = []

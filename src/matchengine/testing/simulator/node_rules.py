@@ -270,7 +270,7 @@ def held_by(process: SimulatedProcess) -> dict[str, int]:
     applier, installer = replica._applier, replica._raft._installer
     leadership = replica._raft._leadership
     counts = {
-        "commands of clients": process.services.commands_under_way,
+        "commands of clients": process.services.commands_in_flight,
         "calls of peers": len(replica._calls),
         "proposals": len(replica._proposed),
         "entries waited for": len(replica._waiting),

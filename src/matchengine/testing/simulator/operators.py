@@ -37,7 +37,7 @@ _FEWEST_TO_REJOIN: Final = 3
 _SLOW: Final = 100
 _SLOW_US: Final = SECOND
 #: For so long an operator waits for a change before it goes on to replace a server.
-_PATIENCE_US: Final = 2 * SECOND
+_TIMEOUT_US: Final = 2 * SECOND
 #: Upper bound on concurrent changes: the safety check enumerates every subset of them.
 _MOST_PENDING: Final = 4
 #: For so long a change whose outcome is unknown may still come into force.
@@ -104,7 +104,7 @@ class Operator:
     def _waits(self) -> bool:
         """Whether a recent request of the operator has no known outcome yet."""
         now = self._cluster.timeline.now
-        return any(now - asked < _PATIENCE_US for _, asked in self._pending.values())
+        return any(now - asked < _TIMEOUT_US for _, asked in self._pending.values())
 
     def _vacant_address(self, configuration: Configuration) -> str:
         """Where a server was that is past help and no member any more, or ``""``."""
@@ -214,7 +214,7 @@ class Operator:
         self._change(leader, kind, target.id)
 
     def _is_settled(self, leader: Host) -> bool:
-        """Whether it has led for so long that no request for a vote of its term, or of an earlier one, is under way.
+        """Whether it has led for so long that no request for a vote of its term, or of an earlier one, is in flight.
 
         A wiped server has forgotten its votes, and would give a second one.
         """
@@ -292,7 +292,7 @@ class Operator:
     def _may_change(self, kind: ChangeKind, host: Host) -> bool:
         """Whether every configuration that may come into force, this change included, keeps a majority of good disks.
 
-        Whatever else is damaged or under way does not delay it.
+        Whatever else is damaged or in progress does not delay it.
         """
         self._forget()
         if len(self._pending) >= _MOST_PENDING:
@@ -303,7 +303,7 @@ class Operator:
         return {host.id for host in self._cluster.hosts.values() if host.is_damaged}
 
     def _in_play(self, but: Host | None = None) -> set[Configuration]:
-        """Every configuration that some server but ``but`` holds, and what the changes under way make of them."""
+        """Every configuration that some server but ``but`` holds, and what the changes in progress make of them."""
         self._forget()
         found = {c for host in self._cluster.hosts.values() if host is not but for c in host.configurations()}
         for change, _ in self._pending.values():

@@ -28,7 +28,7 @@ from matchengine.testing.simulator.invariants import PROGRESS
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import SECOND
 
-#: Small, because simulated clients have few and short commands under way.
+#: Small, because simulated clients have few and short commands in flight.
 _LIMITS: Final = ConnectionLimits(unanswered=4, unanswered_bytes=600, slice_bytes=250)
 #: What the client's machine takes before the connection has to wait.
 _UNREAD_BYTES: Final = 400

@@ -359,7 +359,7 @@ class Durability(Checker):
             self._compare(process, claims, restored)
 
     def imagined(self, process: SimulatedProcess, restored: Restored) -> None:
-        """See :class:`Checker`; what writes under way take away is claimed no more."""
+        """See :class:`Checker`; what writes in progress take away is claimed no more."""
         self._compare(process, self.seen.claims[process.id].after_crash(), restored)
 
     def _compare(self, process: SimulatedProcess, claims: Claims, restored: Restored) -> None:
@@ -433,7 +433,7 @@ class HangingLeader(Checker):
     def _others_are_well(self, process: SimulatedProcess) -> bool:
         """Whether a majority without this leader has working disks and, as the leader sees it, answers soon."""
         status = process.replica.status()
-        soon = self._bound(process) // 6  # well within what the leader has patience for
+        soon = self._bound(process) // 6  # well within what the leader waits for
         reached = {
             peer.id
             for peer in status.peers

@@ -75,11 +75,11 @@ class ServiceNetwork(ProcessNetwork, Protocol):
         self,
         source: str,
         address: str,
-        patience: int,
+        timeout: int,
         ask: Callable[[SimulatedServices, Reply], None],
         done: Reply,
     ) -> None:
-        """Ask the services of the node at ``address``; ``done`` is called once, after ``patience`` at the latest."""
+        """Ask the services of the node at ``address``; ``done`` is called once, after ``timeout`` at the latest."""
         ...
 
 
@@ -113,23 +113,23 @@ class _Scheduler:
 
 
 class _WatchedGatherer(CommandGatherer):
-    """Tells the observer of every command; ``under_way`` have no outcome."""
+    """Tells the observer of every command; ``in_flight`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
         limits = replace(limits, grouping=replace(limits.grouping, crowd=process.context.crowd))
         super().__init__(self._propose_entry, lambda: sessions.levels.library, _Scheduler(process), limits)
         self._process = process
-        self.under_way = 0
+        self.in_flight = 0
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         process = self._process
 
         def told(outcome: Outcome | Failure) -> None:
-            self.under_way -= 1
+            self.in_flight -= 1
             done(outcome)
 
-        self.under_way += 1
+        self.in_flight += 1
         process.observer.asked(process, command)
         super().propose(command, told)
         if not self._grouping.is_open and self.has_waiting:
@@ -203,11 +203,11 @@ class _EdgeNode:
 
     def _ask_leader(self, leader_address: str, done: Settle[Index]) -> None:
         process = self._process
-        patience = process.context.timing.election_timeout_ms * MS
+        timeout = process.context.timing.election_timeout_ms * MS
         self._network.call(
             process.id,
             leader_address,
-            patience,
+            timeout,
             lambda services, reply: services.read_index(reply),
             lambda result, error: process.enter(done, result if error is None else Failure(error)),
         )
@@ -257,9 +257,9 @@ class SimulatedServices:
         self._chance = process.context.stream("sessions", process.number)
 
     @property
-    def commands_under_way(self) -> int:
+    def commands_in_flight(self) -> int:
         """How many commands of clients have no outcome."""
-        return self._node.commands.under_way
+        return self._node.commands.in_flight
 
     def tick(self) -> None:
         """Look at the connections, and for idle sessions if it is time; called with every tick."""

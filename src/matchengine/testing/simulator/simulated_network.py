@@ -76,7 +76,7 @@ class SimulatedStream:
 
 
 class SimulatedCall:
-    """A request under way, on the caller's side."""
+    """A request in flight, on the caller's side."""
 
     __slots__ = ("deadline", "number", "outcome", "request", "sender", "settled", "stream", "to")
 
@@ -161,7 +161,7 @@ class SimulatedNetwork(Links):
     def __init__(self, context: Context, observer: ProcessObserver) -> None:
         super().__init__(context)
         self._observer = observer
-        #: The calls under way of the newest process of each server, by their classes of deadlines.
+        #: The calls in flight of the newest process of each server, by their classes of deadlines.
         self._calls: dict[ServerId, tuple[SimulatedProcess, _Calls]] = {}
         #: Numbers the append stream of each pair.
         self._streams: dict[tuple[str, str], int] = {}
@@ -181,9 +181,9 @@ class SimulatedNetwork(Links):
         context, source, target = self.context, sender.id, to.id
         kind = type(request)
         is_stream = kind is AppendEntries and not request.is_heartbeat  # type: ignore[union-attr]
-        patience, place = self._deadlines[SimulatedStream if is_stream else kind]
+        timeout, place = self._deadlines[SimulatedStream if is_stream else kind]
         self.requests += 1
-        call = SimulatedCall(sender, to, request, outcome, sender.clock_us + patience, self.requests)
+        call = SimulatedCall(sender, to, request, outcome, sender.clock_us + timeout, self.requests)
         self._observer.sent(sender, request)
         self._calls_of(sender)[place].append(call)
         data = _ENCODERS[kind](sender.header, request).SerializeToString()
@@ -284,7 +284,7 @@ class SimulatedNetwork(Links):
         return known[1]
 
     def break_streams(self, source: str, target: str) -> None:
-        """Break the append stream of this pair on both sides: everything under way in it is lost."""
+        """Break the append stream of this pair on both sides: everything in flight in it is lost."""
         self._streams[source, target] = self._streams.get((source, target), 0) + 1
         host = self.hosts.get(source)
         process = host.process if host is not None else None
@@ -300,12 +300,12 @@ class SimulatedNetwork(Links):
         self,
         source: str,
         address: str,
-        patience: int,
+        timeout: int,
         ask: Callable[[SimulatedServices, Reply], None],
         done: Reply,
     ) -> None:
         """See :class:`matchengine.testing.simulator.services.ServiceNetwork`."""
-        ServiceCall(self, source, address, ask, done).begin(patience)
+        ServiceCall(self, source, address, ask, done).begin(timeout)
 
 
 class SnapshotTransfer:
@@ -472,11 +472,11 @@ class ServiceCall:
         self._done = done
         self._settled = False
 
-    def begin(self, patience: int) -> None:
+    def begin(self, timeout: int) -> None:
         """Send the question."""
         links, host = self._links, self._host
         timeline = links.context.timeline
-        timeline.after(patience, self._give_up)
+        timeline.after(timeout, self._give_up)
         if host is not None and links.reaches(self._source, host.id):
             timeline.after(links.latency(self._source, host.id), self._arrive, host)
 

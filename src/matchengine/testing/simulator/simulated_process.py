@@ -90,7 +90,7 @@ class ProcessServices(Protocol):
     """What a process offers to clients, as far as it drives them itself."""
 
     @property
-    def commands_under_way(self) -> int:
+    def commands_in_flight(self) -> int:
         """How many commands of clients have no outcome."""
         ...
 

@@ -38,7 +38,7 @@ from matchengine.testing.simulator.world import World
 #: Within this time after the last fault everything has to work again, in microseconds.
 RECOVERY_US: Final = 60 * SECOND
 #: Members that come no further in this time stand still.
-_STANDSTILL_US: Final = 10 * SECOND
+_STALL_US: Final = 10 * SECOND
 #: Within this time an operator gets an answer in a cluster at rest.
 _ANSWERED_US: Final = 10 * SECOND
 #: Whether sessions that are idle for longer end is not waited for.
@@ -182,7 +182,7 @@ class _Simulation:
         return True
 
     def _catch_up(self, bound: int) -> bool:
-        """Whether all members come equally far.  After ``bound``, only a standstill is a failure.
+        """Whether all members come equally far.  After ``bound``, only a stall is a failure.
 
         A new member with a slow disk, to which the leader sends one entry at a time, may need minutes.
         """
@@ -194,7 +194,7 @@ class _Simulation:
                     since = self._since(timeline.now)
                     self._world.fail(PROGRESS, f"the members do not come equally far, {since} s after the last fault")
                     return False
-                least, bound = applied, timeline.now + _STANDSTILL_US
+                least, bound = applied, timeline.now + _STALL_US
             timeline.step()
         return True
 
@@ -235,7 +235,7 @@ class _Simulation:
         return members.isdisjoint(client.known_addresses)
 
     def _all_are_as_far(self) -> bool:
-        """Whether no client has a command under way, and all members have applied everything that the leader has."""
+        """Whether no client has a command in flight, and all members have applied everything that the leader has."""
         world = self._world
         if not all(client.is_resting or self._is_cut_off(client) for client in world.clients):
             return False

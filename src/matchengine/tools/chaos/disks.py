@@ -16,11 +16,11 @@ _CHUNK: Final = 1024 * 1024
 
 
 class SmallDisk:
-    """A file system of :data:`SIZE_BYTES` in ``folder``, on a loop device or, without loop devices, in memory."""
+    """A file system of :data:`SIZE_BYTES` in ``directory``, on a loop device or, without loop devices, in memory."""
 
-    def __init__(self, folder: Path, name: str) -> None:
-        self.place = folder / name
-        self._image = folder / f"{name}.img"
+    def __init__(self, directory: Path, name: str) -> None:
+        self.place = directory / name
+        self._image = directory / f"{name}.img"
         self.kind = ""
 
     def mount(self) -> None:

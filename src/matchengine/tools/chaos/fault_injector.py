@@ -333,9 +333,9 @@ async def _stopped(stop: asyncio.Event, after_s: float) -> bool:
         return False
 
 
-async def _ended(place: Place, patience_s: float) -> bool:
+async def _ended(place: Place, timeout_s: float) -> bool:
     try:
-        async with asyncio.timeout(patience_s):
+        async with asyncio.timeout(timeout_s):
             while place.process is not None and place.process.running:  # noqa: ASYNC110 - a process sets no event
                 await asyncio.sleep(_POLL_S)
     except TimeoutError:

@@ -39,7 +39,7 @@ class Place:
     """Runs one node at a time.  If ``is_expected_up`` and the process has ended, the node ended by itself."""
 
     def __init__(
-        self, number: int, host: NetworkHost, engine: EngineChoice, folder: Path, certificates: Certificates
+        self, number: int, host: NetworkHost, engine: EngineChoice, directory: Path, certificates: Certificates
     ) -> None:
         self.name = f"n{number}"
         self.host = host
@@ -47,9 +47,9 @@ class Place:
         self.is_expected_up = False
         self.is_busy = False
         self.process: ChildProcess | None = None
-        self.disk = SmallDisk(folder, self.name)
+        self.disk = SmallDisk(directory, self.name)
         self._engine = engine
-        self._folder = folder
+        self._directory = directory
         self._certificates = certificates
         self._lives = 0
 
@@ -64,7 +64,7 @@ class Place:
         node_id = f"{self.name}-{self._lives}"
         tls = self._certificates.node(node_id)
         command = self._engine.command(node_id, self.address, self.disk.place / node_id, bootstrap=bootstrap, tls=tls)
-        self.process = ChildProcess(node_id, inside(self.host, command), self._folder / f"{node_id}.log")
+        self.process = ChildProcess(node_id, inside(self.host, command), self._directory / f"{node_id}.log")
         self.start()
 
     def move_out(self) -> None:
@@ -106,11 +106,11 @@ class ChaosCluster:
         """Places with a node, whether it runs or not."""
         return [place for place in self.places if place.process is not None]
 
-    async def start(self, size: int, patience_s: float) -> None:
+    async def start(self, size: int, timeout_s: float) -> None:
         """Found the cluster with the first node, and make ``size`` nodes voters."""
         for number, place in enumerate(self.places[:size]):
             place.move_in(bootstrap=number == 0)
-        await self.until("all nodes are voters", self.settle, patience_s)
+        await self.until("all nodes are voters", self.settle, timeout_s)
 
     async def stop(self) -> None:
         """Kill all processes."""
@@ -154,14 +154,14 @@ class ChaosCluster:
             await asyncio.sleep(_POLL_S)
         return False
 
-    async def until(self, what: str, check: Callable[[], Awaitable[bool]], patience_s: float) -> None:
-        """Poll ``check``; raises ClusterError with the nodes' last log lines after ``patience_s``."""
+    async def until(self, what: str, check: Callable[[], Awaitable[bool]], timeout_s: float) -> None:
+        """Poll ``check``; raises ClusterError with the nodes' last log lines after ``timeout_s``."""
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(timeout_s):
                 while not await check():  # noqa: ASYNC110 - other processes set no event
                     await asyncio.sleep(_POLL_S)
         except TimeoutError:
-            raise ClusterError(f"timed out after {patience_s:g} s waiting until {what}{self.last_words()}") from None
+            raise ClusterError(f"timed out after {timeout_s:g} s waiting until {what}{self.last_words()}") from None
 
     def last_words(self) -> str:
         """The end of every node's log."""
@@ -197,7 +197,7 @@ class EngineChoice:
         self._profile = profile
 
     def command(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:
-        """The command line for the first start and for every restart; ``tls`` is the folder of the certificate."""
+        """The command line for the first start and for every restart; ``tls`` is the directory of the certificate."""
         options = node_command(
             node_id, address, data_dir, bootstrap=bootstrap, engine=self._engine, profile=self._profile
         )
@@ -223,18 +223,18 @@ _DAYS: Final = 2
 
 
 class Certificates:
-    """An authority in ``folder``.
+    """An authority in ``directory``.
 
-    Each method returns the folder of a certificate, or ``""`` if the package that makes them is not installed: then the
-    run has none.
+    Each method returns the directory of a certificate, or ``""`` if the package that makes them is not installed: then
+    the run has none.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self._authority: Authority | None = None
         if find_spec(_PACKAGE) is not None:
             from matchengine.replication.auth.authority import found_authority  # noqa: PLC0415 - optional
 
-            self._authority = found_authority(folder, _DAYS)
+            self._authority = found_authority(directory, _DAYS)
         #: Of the operator, who may do everything.
         self.operator = self._issue(AccessRole.ADMIN, "operator")
 

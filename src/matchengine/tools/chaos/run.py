@@ -13,7 +13,7 @@ from typing import Final
 import grpc
 import msgspec
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import ExecType
 from matchengine.replication.client.member_status import look as look_at
@@ -109,26 +109,28 @@ async def run_chaos(options: Options, tell: Callable[[str], None]) -> ChaosRepor
     If the cluster does not recover after the last fault, the run has failed, and its history is still checked.  Raises
     ClusterError if the network or the disks cannot be set up, or if the cluster does not start.
     """
-    with work_folder(options.work_dir) as folder:
-        async with _environment(options, folder) as (network, cluster, certificates):
+    with work_directory(options.work_dir) as directory:
+        async with _environment(options, directory) as (network, cluster, certificates):
             tell(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
             await cluster.start(options.nodes, _START_S)
             return await _Run(options, network, cluster, certificates, tell).run()
 
 
 @contextlib.asynccontextmanager
-async def _environment(options: Options, folder: Path) -> AsyncIterator[tuple[HostNetwork, ChaosCluster, Certificates]]:
+async def _environment(
+    options: Options, directory: Path
+) -> AsyncIterator[tuple[HostNetwork, ChaosCluster, Certificates]]:
     relay = Relay(Random(f"{options.seed}/relay"))
     names = [f"n{number}" for number in range(1, options.nodes + _SPARE_PLACES + 1)]
     network = HostNetwork(names, relay)
     places: list[Place] = []
-    certificates = Certificates(folder / "certs")
+    certificates = Certificates(directory / "certs")
     cluster: ChaosCluster | None = None
     try:
         network.build()
         for number, host in enumerate(network.hosts, 1):
             engine = options.engines[(number - 1) % len(options.engines)]
-            places.append(Place(number, host, engine, folder, certificates))
+            places.append(Place(number, host, engine, directory, certificates))
             places[-1].disk.mount()
         cluster = ChaosCluster(places, certificates.operator)
         yield network, cluster, certificates

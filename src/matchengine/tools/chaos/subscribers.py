@@ -92,7 +92,7 @@ class _Trades:
 class Subscribers:
     """Follow the reports of all accounts, and trades and books of instruments that are traded during ``run_s``.
 
-    ``tls`` is the folder of a certificate that may follow every account.
+    ``tls`` is the directory of a certificate that may follow every account.
     """
 
     def __init__(

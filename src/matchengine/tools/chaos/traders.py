@@ -49,7 +49,7 @@ from matchengine.tools.chaos.grants import GrantChanges, is_refused
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
-_PATIENCE_S: Final = 3.0
+_TIMEOUT_S: Final = 3.0
 _READ_S: Final = 5.0
 _OPEN_S: Final = 5.0
 _WINDOW: Final = 8
@@ -142,7 +142,7 @@ class ChaosMarket:
 class Trader:
     """One account with its own session; a restart abandons all calls in flight.
 
-    ``tls`` is the folder of the trader's certificate, and ``reader_tls`` that of one that may read every account.
+    ``tls`` is the directory of the trader's certificate, and ``reader_tls`` that of one that may read every account.
     """
 
     def __init__(
@@ -175,7 +175,7 @@ class Trader:
         #: Whether the exchange may cancel all orders soon, and whether it may hear of that only later.
         self._may_lapse = self._may_lapse_later = False
         self._restart = asyncio.Event()
-        self._under_way: set[asyncio.Future[pb.SubmitResponse]] = set()
+        self._in_flight: set[asyncio.Future[pb.SubmitResponse]] = set()
 
     def remembered(self) -> Iterator[tuple[str, int]]:
         """Instrument and id of the orders that may still be open."""
@@ -218,8 +218,8 @@ class Trader:
                 await self._act(client, reader, symbol)
         if self._restart.is_set():
             await self._crash(client)
-        elif self._under_way:
-            await asyncio.wait(self._under_way, timeout=4 * _PATIENCE_S)
+        elif self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=4 * _TIMEOUT_S)
 
     async def _crash(self, client: ExchangeClient) -> None:
         """Leave with batches in flight, whose outcome stays unknown."""
@@ -361,7 +361,7 @@ class Trader:
             return
         restart = asyncio.create_task(self._restart.wait())
         waits: set[asyncio.Future[Any]] = {future, restart}
-        await asyncio.wait(waits, timeout=_PATIENCE_S, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(waits, timeout=_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
         restart.cancel()
         if future.done() and not future.cancelled():
             future.result()
@@ -378,7 +378,7 @@ class Trader:
         # The call starts before the wait for room, because the batch may be sent at any time from here on.
         record = self._history.begin(symbol, self.number, Submit(commands, now))
         try:
-            async with asyncio.timeout(_PATIENCE_S):
+            async with asyncio.timeout(_TIMEOUT_S):
                 future = await client.submit([command.message(symbol) for command in commands])
         except TimeoutError:
             self._history.forget(record)  # it was never queued
@@ -386,12 +386,12 @@ class Trader:
         except MatchEngineError:
             self._history.forget(record)
             raise
-        self._under_way.add(future)
+        self._in_flight.add(future)
         future.add_done_callback(lambda done: self._answered(record, done))
         return future
 
     def _answered(self, record: Record, future: asyncio.Future[pb.SubmitResponse]) -> None:
-        self._under_way.discard(future)
+        self._in_flight.discard(future)
         if future.cancelled() or future.exception() is not None:
             return
         answer = answer_of(future.result())

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import ClusterError
@@ -30,7 +30,7 @@ _TICK: Final = "0.01"
 _BATCHES_PER_S: Final = 50
 _PICTURES_PER_S: Final = 5
 _DOWN_S: Final = 1.5
-_PATIENCE_S: Final = 60.0
+_TIMEOUT_S: Final = 60.0
 #: Client ids of the two orders that reveal the next order and trade numbers, far above those of the flow.
 _PROBE_ID: Final = 1 << 62
 _PROBE_PRICE: Final = "1000000.00"
@@ -68,12 +68,12 @@ async def run_demo(
     engine: ClusterEngine = ClusterEngine.MATCHENGINE,
 ) -> DemoResult:
     """Send ``rate`` commands per second to three nodes for ``seconds``, and kill the leader half-way."""
-    with work_folder(work_dir) as folder:
-        cluster = LocalCluster(3, folder, engine)
+    with work_directory(work_dir) as directory:
+        cluster = LocalCluster(3, directory, engine)
         try:
             await cluster.start()
             async with (
-                _page(cluster, folder),
+                _page(cluster, directory),
                 ExchangeClient(cluster.addresses, account=ACCOUNT, name="demo") as client,
                 ExchangeReader(cluster.addresses) as reader,
             ):
@@ -82,7 +82,7 @@ async def run_demo(
             await cluster.stop()
 
 
-def _page(cluster: LocalCluster, folder: Path) -> AbstractAsyncContextManager[object]:
+def _page(cluster: LocalCluster, directory: Path) -> AbstractAsyncContextManager[object]:
     """Serve the page during a block, and print its address; nothing without the extra ``web``."""
     try:
         from matchengine.gateways.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
@@ -92,7 +92,7 @@ def _page(cluster: LocalCluster, folder: Path) -> AbstractAsyncContextManager[ob
     (address,) = free_addresses(1)
     listening = listen(address)
     print(f"watch it at http://{address}/", flush=True)
-    return serving(Settings(cluster.addresses, KeyFile(folder / "keys.json")), listening)
+    return serving(Settings(cluster.addresses, KeyFile(directory / "keys.json")), listening)
 
 
 class _Demo:
@@ -122,10 +122,10 @@ class _Demo:
         watching = asyncio.create_task(self._watch())
         acts = [asyncio.create_task(self._send(flow, seconds, rate)), asyncio.create_task(self._accident(seconds / 2))]
         try:
-            async with asyncio.timeout(seconds + _PATIENCE_S):
+            async with asyncio.timeout(seconds + _TIMEOUT_S):
                 await asyncio.gather(*acts)
         except TimeoutError:
-            raise ClusterError(f"not finished after {seconds + _PATIENCE_S:g} s{self._cluster.last_words()}") from None
+            raise ClusterError(f"not finished after {seconds + _TIMEOUT_S:g} s{self._cluster.last_words()}") from None
         finally:
             for task in (watching, *acts):
                 task.cancel()

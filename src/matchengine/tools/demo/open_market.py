@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 from typing import Final
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile, issue_key
@@ -29,8 +29,8 @@ _DOWN_S: Final = 5.0
 
 async def run_open_market(address: str, seed: int, work_dir: Path | None) -> None:
     """Trade, and serve the page at ``address``, until SIGTERM or Ctrl-C."""
-    with listen(address) as listening, work_folder(work_dir) as folder:
-        cluster = LocalCluster(3, folder)
+    with listen(address) as listening, work_directory(work_dir) as directory:
+        cluster = LocalCluster(3, directory)
         try:
             await cluster.start()
             async with ExchangeClient(cluster.addresses, account=_TRADERS, name="traders") as client:
@@ -38,9 +38,9 @@ async def run_open_market(address: str, seed: int, work_dir: Path | None) -> Non
                 await client.set_rules(SYMBOL, positions=True)
                 agents = Agents(MarketSettings(seed, _VOLATILITY, _RATE, _TRADERS), created.instrument, _PRICE_TICKS)
                 jobs = [asyncio.create_task(trade(client, agents, _TURNS, _say)), asyncio.create_task(_revive(cluster))]
-                _welcome(cluster, folder, address)
+                _welcome(cluster, directory, address)
                 try:
-                    await serve(Settings(cluster.addresses, KeyFile(folder / "keys.json")), listening)
+                    await serve(Settings(cluster.addresses, KeyFile(directory / "keys.json")), listening)
                 finally:
                     for job in jobs:
                         job.cancel()
@@ -53,8 +53,8 @@ def _say(text: str) -> None:
     print(text, flush=True)
 
 
-def _welcome(cluster: LocalCluster, folder: Path, address: str) -> None:
-    key = issue_key(folder / "keys.json", _VISITOR)
+def _welcome(cluster: LocalCluster, directory: Path, address: str) -> None:
+    key = issue_key(directory / "keys.json", _VISITOR)
     _say(f"http://{address}/")
     _say(f"  to trade there: API key {key.key}\n                  secret  {key.secret}")
     _say("  to see it survive, kill a node; it is started again:")

@@ -1,4 +1,4 @@
-"""Folders with a LOBSTER day: LOBSTER's own files, or the day rearranged as order entry.
+"""Directories with a LOBSTER day: LOBSTER's own files, or the day rearranged as order entry.
 
 A rearranged day has ``commands``, ``trades`` (the real fills) and ``book`` (the real books, with any number of levels).
 Prices are in 1/10000 dollar.
@@ -47,18 +47,18 @@ class LobsterRecording(msgspec.Struct, frozen=True):
     trades: tuple[tuple[int, ...], ...]
 
 
-def load_lobster(folder: Path, ignore: Collection[str] = ()) -> LobsterRecording:
-    """Read ``folder``, without the columns ``ignore`` of its commands; raises InputError for a malformed file."""
-    if not folder.is_dir():
-        raise InputError(f"{folder}: is not a folder, which the lobster format requires; unpack an archive first")
-    if files := find_files(folder):
+def load_lobster(directory: Path, ignore: Collection[str] = ()) -> LobsterRecording:
+    """Read ``directory``, without the columns ``ignore`` of its commands; raises InputError for a malformed file."""
+    if not directory.is_dir():
+        raise InputError(f"{directory}: is not a directory, which the lobster format requires; unpack an archive first")
+    if files := find_files(directory):
         day = translate(files)
         workload = ReplayWorkload(_symbol(files.messages.stem), PRICE_DECIMALS, day.commands, day.books)
         return LobsterRecording(workload, day.sequences, day.trades)
-    sequences, commands = _load_commands(_table(folder, "commands", _COMMANDS_HEADER), ignore)
-    books = tuple(_load_books(_table(folder, "book", ("seq",)), sequences))
-    trades = tuple(_load_trades(_table(folder, "trades", _TRADES_HEADER), sequences))
-    return LobsterRecording(ReplayWorkload(_symbol(folder.name), PRICE_DECIMALS, commands, books), sequences, trades)
+    sequences, commands = _load_commands(_table(directory, "commands", _COMMANDS_HEADER), ignore)
+    books = tuple(_load_books(_table(directory, "book", ("seq",)), sequences))
+    trades = tuple(_load_trades(_table(directory, "trades", _TRADES_HEADER), sequences))
+    return LobsterRecording(ReplayWorkload(_symbol(directory.name), PRICE_DECIMALS, commands, books), sequences, trades)
 
 
 def _symbol(name: str) -> str:
@@ -66,11 +66,11 @@ def _symbol(name: str) -> str:
     return found[0] if found else "LOBSTER"
 
 
-def _table(folder: Path, stem: str, required: Sequence[str]) -> TableReader:
-    path = find_file(folder, rf"{stem}\.csv", rf"{stem}\.csv\.xz", rf"(.*[\W_])?{stem}([\W_].*)?")
+def _table(directory: Path, stem: str, required: Sequence[str]) -> TableReader:
+    path = find_file(directory, rf"{stem}\.csv", rf"{stem}\.csv\.xz", rf"(.*[\W_])?{stem}([\W_].*)?")
     if path is None:
         raise InputError(
-            f"{folder}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
+            f"{directory}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
             f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day"
         )
     return TableReader(path, required)

@@ -58,13 +58,13 @@ class LobsterMessage(NamedTuple):
     side: Side
 
 
-def find_files(folder: Path) -> LobsterFiles | None:
-    """The files in ``folder``, or None unless it has both; raises InputError for several days."""
-    messages = find_file(folder, r".*_message_\d+\.csv(\.xz)?", r".*message.*\.csv.*", r".*message.*")
+def find_files(directory: Path) -> LobsterFiles | None:
+    """The files in ``directory``, or None unless it has both; raises InputError for several days."""
+    messages = find_file(directory, r".*_message_\d+\.csv(\.xz)?", r".*message.*\.csv.*", r".*message.*")
     if messages is None:
         return None
     name = messages.name.lower().replace("message", "orderbook")
-    books = find_file(folder, re.escape(name), r".*order.?book.*")
+    books = find_file(directory, re.escape(name), r".*order.?book.*")
     return LobsterFiles(messages, books) if books else None
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from matchengine.cluster.folders import work_folder
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_COMMANDS
@@ -189,8 +189,8 @@ def _run(
 
 
 async def _run_on_nodes(options: ReplayOptions, workload: ReplayWorkload, plan: ReplayPlan) -> RunOutcome:
-    with work_folder(options.work_dir) as folder:
-        cluster = LocalCluster(options.nodes, folder, options.engine)
+    with work_directory(options.work_dir) as directory:
+        cluster = LocalCluster(options.nodes, directory, options.engine)
         try:
             await cluster.start()
             async with (

@@ -1,7 +1,7 @@
 """Gathers the commands of concurrent callers into common batches, and gives each caller its own reports.
 
 Rules of this file.  What waits at the end of a turn of the event loop becomes one batch, as long as fewer than
-MAX_UNDER_WAY batches have no answer.  A full batch does not wait for that.  Callers are served in the order of their
+MAX_IN_FLIGHT batches have no answer.  A full batch does not wait for that.  Callers are served in the order of their
 calls.  The commands of one call stay together, so no others are executed between them.  Reports come in the order of
 commands: the first report of a later caller completes all earlier ones.  There is no task and no timer for each caller,
 which would cost more than an order.
@@ -25,9 +25,9 @@ _MOST_BYTES: Final = 2 * COMMAND.size + len(pack_text(0, MAX_TEXT_ID * "x"))
 #: Commands of one batch, together with one session.
 MOST_COMMANDS: Final = MAX_BATCH_BYTES // _MOST_BYTES - 1
 #: The client can read one answer while the cluster executes another batch.
-MAX_UNDER_WAY: Final = 2
+MAX_IN_FLIGHT: Final = 2
 #: Also with full batches.
-_MOST_UNDER_WAY: Final = 8
+_MOST_IN_FLIGHT: Final = 8
 
 
 class _Caller:
@@ -113,7 +113,7 @@ class Gathering:
         self._waiting: deque[_Caller] = deque()
         #: How much of a batch those need.
         self._needed = 0
-        self._under_way: dict[_Batch, asyncio.Task[None]] = {}
+        self._in_flight: dict[_Batch, asyncio.Task[None]] = {}
         self._is_sending_soon = False
         #: One for all callers.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
@@ -143,14 +143,14 @@ class Gathering:
             asyncio.get_running_loop().call_soon(self._send)
 
     def _may_send(self) -> bool:
-        return len(self._under_way) < (MAX_UNDER_WAY if self._needed < MOST_COMMANDS else _MOST_UNDER_WAY)
+        return len(self._in_flight) < (MAX_IN_FLIGHT if self._needed < MOST_COMMANDS else _MOST_IN_FLIGHT)
 
     def _send(self) -> None:
         self._is_sending_soon = False
         while self._may_send() and (callers := self._next_callers()):
             batch = _Batch(callers)
-            self._under_way[batch] = asyncio.get_running_loop().create_task(self._execute(batch))
-        if self._timer is not None and not self._under_way:
+            self._in_flight[batch] = asyncio.get_running_loop().create_task(self._execute(batch))
+        if self._timer is not None and not self._in_flight:
             self._timer.cancel()
             self._timer = None
 
@@ -171,7 +171,7 @@ class Gathering:
             await (await self._session.submit(batch.commands, batch.take, keeps=False))
         except MatchEngineError as error:
             batch.fail(error)
-        del self._under_way[batch]
+        del self._in_flight[batch]
         self._send_soon()
 
     # --- time limits -----------------------------------------------------------------------
@@ -191,5 +191,5 @@ class Gathering:
 
     def _callers(self) -> list[_Caller]:
         """All callers that wait."""
-        sent = [caller for batch in self._under_way for caller in batch.callers]
+        sent = [caller for batch in self._in_flight for caller in batch.callers]
         return [caller for caller in (*sent, *self._waiting) if not caller.future.done()]

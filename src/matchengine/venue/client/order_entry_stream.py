@@ -9,7 +9,7 @@ import grpc
 
 from matchengine.exchange.layout import ANSWER_HEADER
 from matchengine.replication.auth.identity import ANY_NODE
-from matchengine.replication.client.command_queue import PATIENCE_S
+from matchengine.replication.client.command_queue import TIMEOUT_S
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
 from matchengine.replication.client.grpc_calls import Calls, failure
 from matchengine.replication.client.order_entry_frames import OrderEntryFrames
@@ -79,8 +79,8 @@ class OrderEntryStream(asyncio.Protocol):
                 await asyncio.get_running_loop().create_connection(
                     lambda: self, host.strip("[]"), int(port), ssl=context, server_hostname=name
                 )
-            # Without commands under way, nothing else would notice a node that accepts connections and hangs.
-            async with asyncio.timeout(PATIENCE_S):
+            # Without commands in flight, nothing else would notice a node that accepts connections and hangs.
+            async with asyncio.timeout(TIMEOUT_S):
                 await self._resumed.wait()
         except grpc.aio.AioRpcError as error:
             self.failed(failure(error))

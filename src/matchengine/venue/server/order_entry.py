@@ -217,7 +217,7 @@ class OrderEntryService(OrderEntryServicer):
     async def Stream(
         self, _requests: object, context: grpc.aio.ServicerContext[pb.SubmitRequest, pb.SubmitResponse]
     ) -> None:
-        """Execute batches in order, many under way."""
+        """Execute batches in order, many in flight."""
         await answer_stream(self._batches, context)
 
     @unary

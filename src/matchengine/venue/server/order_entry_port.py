@@ -111,7 +111,7 @@ class OrderEntryPort:
             client.look(now_s)
 
     async def _holders(self) -> list[Holder]:
-        handshakes = () if self._handshakes is None else self._handshakes.under_way()
+        handshakes = () if self._handshakes is None else self._handshakes.in_flight()
         strangers = [Holder(each.host, _OWN_BYTES, each.drop) for each in handshakes]
         return strangers + [client.holder() for client in self._clients]
 

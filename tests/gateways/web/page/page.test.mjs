@@ -79,7 +79,7 @@ test("a connection whose network is gone is replaced", async (context) => {
 const account = new Account(market);
 
 test("a key that is refused is told with what is wrong", async () => {
-  for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /folder in which the gateway/]]) {
+  for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /directory in which the gateway/]]) {
     account.use("key", "secret");
     await answer("time", { serverTime: 1 });
     await answer("account", { code, msg: "Invalid" }, 401);
@@ -106,7 +106,7 @@ test("the events of an account are asked for signs of life", async (context) => 
   requests.length = 0;
 });
 
-test("a second click while an order is under way is not another order", async () => {
+test("a second click while an order is in flight is not another order", async () => {
   const { side, type, quantity, price } = form.elements;
   [side.value, type.value, quantity.value, price.value] = ["BUY", "LIMIT", "5", "99.00"];
   const click = () => form.onsubmit({ preventDefault() {} });

@@ -11,7 +11,7 @@ const RETRY_MS = 2000;
 /** What a visitor has to do about errors whose texts are those of Binance. */
 const ADVICE = new Map([
   [-1022, "The secret does not belong to this key."],
-  [-2015, "The gateway does not know this key. Make it in the folder in which the gateway was started."],
+  [-2015, "The gateway does not know this key. Make it in the directory in which the gateway was started."],
 ]);
 const HAS_PRICE = new Set(["LIMIT", "LIMIT_MAKER", "STOP_LOSS_LIMIT"]);
 const HAS_STOP = new Set(["STOP_LOSS", "STOP_LOSS_LIMIT"]);

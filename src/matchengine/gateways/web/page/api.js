@@ -3,10 +3,10 @@
 const SILENT_MS = 15_000;
 const SHORTEST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 4_000;
-/** How long a signed request may be under way; the longest time that the gateway allows. */
+/** How long a signed request may be in flight; the longest time that the gateway allows. */
 const WINDOW_MS = 60_000;
 /** More than the gateway needs for any answer.  Through a network that is gone, a browser waits for many minutes. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 const REPEAT_MS = 1000;
 const PING = "ping";
 /** Codes with which the gateway turns a request away unread: it is busy, or the signature is too old. */
@@ -28,7 +28,7 @@ export class SilenceError extends Error {}
 export const cluster = { executesOnce: false };
 
 async function ask(address, options = {}) {
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
   const response = await fetch(address, { ...options, signal }).catch(() => null);
   const body = await response?.json().catch(() => null);
   if (response && !response.ok) throw new RequestError(body ?? { msg: response.statusText }, response.status);

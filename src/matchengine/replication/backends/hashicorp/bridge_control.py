@@ -1,4 +1,4 @@
-"""The bridge's sockets: a private folder, a listener, and the connection that lives as long as the node."""
+"""The bridge's sockets: a private directory, a listener, and the connection that lives as long as the node."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ from matchengine.replication.raft.types import Configuration, Index, Role
 _HELLO_LIMIT: Final = 4096
 
 
-class SocketFolder:
-    """A folder for the bridge's sockets, with access for this user only.
+class SocketDirectory:
+    """A directory for the bridge's sockets, with access for this user only.
 
-    A socket path has at most 107 bytes, so sockets are bound through the folder's descriptor.
+    A socket path has at most 107 bytes, so sockets are bound through the directory's descriptor.
     """
 
     def __init__(self, path: Path) -> None:
@@ -62,7 +62,7 @@ class SocketFolder:
         return listener
 
     def close(self) -> None:
-        """Remove the sockets and the folder."""
+        """Remove the sockets and the directory."""
         os.close(self._handle)
         for name in ("bridge", "services"):
             (self.path / name).unlink(missing_ok=True)

@@ -28,7 +28,13 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
-from matchengine.replication.backends.hashicorp.bridge_control import Control, SocketFolder, greet, role_of, status_of
+from matchengine.replication.backends.hashicorp.bridge_control import (
+    Control,
+    SocketDirectory,
+    greet,
+    role_of,
+    status_of,
+)
 from matchengine.replication.backends.hashicorp.bridge_frames import (
     BridgeOperation,
     BridgeRequest,
@@ -46,8 +52,8 @@ from matchengine.replication.backends.hashicorp.bridge_snapshots import (
 from matchengine.replication.backends.hashicorp.directory import complete, open_directory, raft_path
 from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
 from matchengine.replication.backends.hashicorp.raft_process import (
-    PATIENCE,
     ROUND_S,
+    TIMEOUT_ROUNDS,
     EngineProcess,
     Pulse,
     command_line,
@@ -78,7 +84,7 @@ from matchengine.replication.raft.types import (
 )
 from matchengine.replication.replica.applier import Applier
 from matchengine.util.answers import Answer
-from matchengine.util.shielding import outlast_opening
+from matchengine.util.shielding import shield_opening
 
 logger = logging.getLogger(__name__)
 
@@ -108,7 +114,7 @@ class HashicorpEngine:
         self._requests: dict[int, Settle[frames.BridgeOutcome]] = {}
         self._looking = False
         self._readers: list[Done] = []
-        self._barrier_under_way = False
+        self._barrier_in_flight = False
         self._soft_state = SoftState(Role.FOLLOWER, 0, "", "")
         self._terms_seen = 0
         self._last_status: EngineStatus | None = None
@@ -128,7 +134,7 @@ class HashicorpEngine:
         """Start the Raft process and wait until it has restored its snapshot."""
         self._loop = asyncio.get_running_loop()
         program = find_program(self._config.engine_program)
-        self._data_dir = await outlast_opening(asyncio.to_thread(open_directory, self._config))
+        self._data_dir = await shield_opening(asyncio.to_thread(open_directory, self._config))
         self._kept.callback(self._data_dir.close)
         try:
             self._begin(program)
@@ -154,18 +160,18 @@ class HashicorpEngine:
         self._ready: asyncio.Future[None] = self._loop.create_future()
         self._accepting = self._loop.create_task(self._accept())
         self._kept.callback(self._accept_no_more)
-        command = command_line(program, self._config, bridge=self._folder.path, data=raft_path(self._data_dir))
+        command = command_line(program, self._config, bridge=self._directory.path, data=raft_path(self._data_dir))
         self._process = EngineProcess(command, self._data_dir.lock, self._loop)
         self._pulse = Pulse(self._loop, self._silent)
         self._process.ended.add_done_callback(lambda _: self._ended())
 
     def _open_sockets(self, path: Path) -> None:
         try:
-            self._folder = SocketFolder(path)
-            self._kept.callback(self._folder.close)
-            self._listener_socket = self._folder.listen("bridge")
+            self._directory = SocketDirectory(path)
+            self._kept.callback(self._directory.close)
+            self._listener_socket = self._directory.listen("bridge")
         except OSError as error:
-            raise StorageError(f"{path}: {error}; the node needs this folder for its sockets") from error
+            raise StorageError(f"{path}: {error}; the node needs this directory for its sockets") from error
         self._kept.callback(self._listener_socket.close)
 
     def _make_applier(self) -> Applier:
@@ -199,7 +205,7 @@ class HashicorpEngine:
     @property
     def service_address(self) -> str:
         """A private socket: the Raft process listens at the node's address and forwards calls to the services."""
-        return f"unix:{self._folder.socket_path('services')}"
+        return f"unix:{self._directory.socket_path('services')}"
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Do nothing: peers connect to the Raft process."""
@@ -305,7 +311,7 @@ class HashicorpEngine:
     def _silent(self) -> None:
         """The Raft process hangs: kill it, so that pending calls end and another node can lead."""
         pid = self._process.pid
-        silence_s = round(PATIENCE * ROUND_S)
+        silence_s = round(TIMEOUT_ROUNDS * ROUND_S)
         self.stop(EngineError(f"the HashiCorp Raft process (pid {pid}) has sent nothing for {silence_s} s; killing it"))
         self._process.kill()
 
@@ -439,15 +445,15 @@ class HashicorpEngine:
         All reads that arrive during one barrier share the next one.
         """
         self._readers.append(done)
-        if not self._barrier_under_way:
+        if not self._barrier_in_flight:
             self._begin_barrier()
 
     def _begin_barrier(self) -> None:
         readers, self._readers = self._readers, []
-        self._barrier_under_way = True
+        self._barrier_in_flight = True
 
         def passed(outcome: Outcome | Failure) -> None:
-            self._barrier_under_way = False
+            self._barrier_in_flight = False
             if isinstance(outcome, Failure) and isinstance(outcome.error, UnknownOutcomeError):
                 # Whether the barrier takes effect is open, but the reads have none.
                 outcome = Failure(refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state))

@@ -35,31 +35,31 @@ class PendingProposals:
     """The pending commands, by the number that the Raft process uses for them."""
 
     def __init__(self) -> None:
-        self._under_way: dict[int, _Proposal] = {}
+        self._in_flight: dict[int, _Proposal] = {}
         self._bytes = 0
         self._answers: deque[tuple[Index, Answer]] = deque()
 
     def __contains__(self, number: int) -> bool:
-        return number in self._under_way
+        return number in self._in_flight
 
     def refusal(self, size: int) -> MatchEngineError | None:
         """The error for a command of ``size`` bytes, or None if there is room for it."""
         if size > MAX_ENTRY_BYTES:
             return refusal_error(RefusalReason.TOO_LARGE, f"{size} bytes, limit {MAX_ENTRY_BYTES}")
-        if len(self._under_way) >= _MOST or self._bytes + size > _MOST_BYTES:
+        if len(self._in_flight) >= _MOST or self._bytes + size > _MOST_BYTES:
             return refusal_error(RefusalReason.BUSY)
         return None
 
     def begin(self, number: int, size: int, term: Term, done: Done) -> None:
         """Add a command that is being proposed."""
-        self._under_way[number] = _Proposal(done, size, term)
+        self._in_flight[number] = _Proposal(done, size, term)
         self._bytes += size
 
     def keep(self, entries: tuple[Entry, ...], answers: Iterable[Answer]) -> None:
         """Keep the results that a pending command may need: none of them is for an entry of an older term."""
-        if not self._under_way:
+        if not self._in_flight:
             return
-        term = next(iter(self._under_way.values())).term
+        term = next(iter(self._in_flight.values())).term
         for entry, answer in zip(entries, answers, strict=True):
             if entry.term >= term and entry.type is EntryType.COMMAND:
                 self._answers.append((entry.index, answer))
@@ -71,10 +71,10 @@ class PendingProposals:
         """
         # Before the command is removed: if this raises, give_up() has to reach it, too.
         answer = b"" if error is not None else self._answer(index)
-        proposal = self._under_way.pop(number)
+        proposal = self._in_flight.pop(number)
         self._bytes -= proposal.size
         proposal.done(Outcome(index, answer) if error is None else Failure(error))
-        if not self._under_way:
+        if not self._in_flight:
             self._answers.clear()
 
     def _answer(self, index: Index) -> Answer:
@@ -87,6 +87,6 @@ class PendingProposals:
 
     def give_up(self, error: Exception) -> None:
         """Fail all pending commands with ``error``."""
-        given_up, self._under_way = self._under_way, {}
+        given_up, self._in_flight = self._in_flight, {}
         for proposal in given_up.values():
             proposal.done(Failure(error))

@@ -48,7 +48,7 @@ def find_program(named: str | Path | None = None) -> Path:
 
 
 def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
-    """The command that starts the program; ``bridge`` is the folder of the sockets, ``data`` that of Raft's files."""
+    """The command that starts the binary; ``bridge`` is the directory of the sockets, ``data`` that of Raft's files."""
     timing = config.timing
     options = {
         "bridge": bridge,
@@ -127,11 +127,11 @@ def how_it_ended(code: int) -> str:
 
 ROUND_S: Final = 1.0
 #: Silent rounds after which the process counts as hung.
-PATIENCE: Final = 10
+TIMEOUT_ROUNDS: Final = 10
 
 
 class Pulse:
-    """Calls ``lost`` after more than :data:`PATIENCE` rounds without a message.
+    """Calls ``lost`` after more than :data:`TIMEOUT_ROUNDS` rounds without a message.
 
     It counts rounds instead of time, because this process may itself have been suspended.
     """
@@ -152,7 +152,7 @@ class Pulse:
 
     def _round(self) -> None:
         self._silent += 1
-        if self._silent > PATIENCE:
+        if self._silent > TIMEOUT_ROUNDS:
             self._lost()
         else:
             self._timer = self._loop.call_later(ROUND_S, self._round)

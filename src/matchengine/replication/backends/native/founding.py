@@ -1,8 +1,8 @@
 """How a cluster of several founders begins: ``NodeConfig.members``.
 
-Every founder writes the same first entry.  A founder whose folder is empty may be late, may have lost its disk, or may
-name members of a cluster that runs already.  If it founded a cluster then, it could vote a second time in a term, or
-found a second cluster with a part of the first.  So it asks the other founders before.
+Every founder writes the same first entry.  A founder whose directory is empty may be late, may have lost its disk, or
+may name members of a cluster that runs already.  If it founded a cluster then, it could vote a second time in a term,
+or found a second cluster with a part of the first.  So it asks the other founders before.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import grpc
 import msgspec
 
 from matchengine.errors import DataDirError
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.config import NodeConfig, check_address
 from matchengine.replication.contracts.state_machine import StateMachine
@@ -41,14 +41,14 @@ def founding_state(founders: Mapping[str, str]) -> Restored:
     return bootstrap(Configuration(tuple(Server(member, address) for member, address in sorted(founders.items()))))
 
 
-async def find_running(addresses: Iterable[str], tls: TlsFolder | None = None) -> str:
+async def find_running(addresses: Iterable[str], tls: TlsDirectory | None = None) -> str:
     """The address of a node whose log goes on after its first entry, or ``""``; a node that is silent counts as new."""
     asked = tuple(addresses)
     runs = await asyncio.gather(*(_runs(address, tls) for address in asked))
     return next((address for address, is_running in zip(asked, runs, strict=True) if is_running), "")
 
 
-async def _runs(address: str, tls: TlsFolder | None) -> bool:
+async def _runs(address: str, tls: TlsDirectory | None) -> bool:
     async with service_channel(address, tls) as channel:
         try:
             status = await ClusterStub(channel).Status(StatusRequest(), timeout=_ASK_S)
@@ -73,11 +73,11 @@ class RestoredBackup(msgspec.Struct, frozen=True):
 
 
 def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> RestoredBackup:
-    """Write the state in the backup ``path`` into the folder of a new node, which is then the only voter.
+    """Write the state in the backup ``path`` into the directory of a new node, which is then the only voter.
 
     ``machine`` must be new; afterwards it has the state.  Nothing is written before the whole file was checked and the
     hash of the state compared.  Raises ValueError for a file or an id that cannot be used, NewerVersionError for the
-    state of a newer program, and DataDirError for a folder that a node has used.
+    state of a newer program, and DataDirError for a directory that a node has used.
     """
     header = read_header(path)
     if config.id in header.members:

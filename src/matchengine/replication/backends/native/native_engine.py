@@ -15,7 +15,7 @@ import grpc
 
 from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
-from matchengine.replication.auth.folder import TlsFolder
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.founding import find_running, founding_state, recover_if_asked
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
@@ -36,7 +36,7 @@ from matchengine.replication.replica.replica import Replica
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
 from matchengine.replication.transport.server import RaftTransportService, add_transport
-from matchengine.util.shielding import outlast, outlast_opening
+from matchengine.util.shielding import shield, shield_opening
 from matchengine.v1.cluster_pb2_grpc import add_QuiescenceServicer_to_server
 
 logger = logging.getLogger(__name__)
@@ -62,7 +62,7 @@ class NativeEngine:
     """See :class:`matchengine.replication.contracts.backend.Engine`."""
 
     def __init__(
-        self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsFolder | None = None
+        self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
     ) -> None:
         self._config = config
         self._tls = tls
@@ -81,11 +81,11 @@ class NativeEngine:
     async def open(self) -> None:
         """Open the data directory and start the replica."""
         self._loop = asyncio.get_running_loop()
-        folder = Path(self._config.data_dir)
-        self._storage = await outlast_opening(asyncio.to_thread(open_storage, folder, self._config.id))
+        directory = Path(self._config.data_dir)
+        self._storage = await shield_opening(asyncio.to_thread(open_storage, directory, self._config.id))
         try:
             # A cancelled start ends when no thread uses the files any more.
-            self._build(await self._found(await outlast(asyncio.to_thread(self._restore))))
+            self._build(await self._found(await shield(asyncio.to_thread(self._restore))))
         except BaseException:
             self._storage.close()
             raise
@@ -104,10 +104,10 @@ class NativeEngine:
                 text = "node %(node)s founds no cluster, because %(reason)s; it waits for that cluster's leader"
                 logger.warning(text, {"node": config.id, "reason": reason})
                 return restored
-            await outlast(asyncio.to_thread(self._storage.bootstrap, first))
+            await shield(asyncio.to_thread(self._storage.bootstrap, first))
             restored = first
         elif config.bootstrap:
-            text = "node %(node)s goes on with the state in its folder; nothing is bootstrapped"
+            text = "node %(node)s goes on with the state in its directory; nothing is bootstrapped"
             logger.info(text, {"node": config.id})
         self._founds = restored.entries == first.entries and restored.snapshot is None
         return restored

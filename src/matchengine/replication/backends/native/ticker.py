@@ -47,7 +47,7 @@ class Ticker:
         self._wait_for(1)
 
     def stop(self) -> None:
-        """Stop ticking, also if events are still under way that would plan the next tick."""
+        """Stop ticking, also if events are still in flight that would plan the next tick."""
         self._has_stopped = True
         self._handle.cancel()
 

@@ -1,4 +1,4 @@
-"""Temporary folders on a real disk, because a sync to a file system in memory proves nothing."""
+"""Temporary directories on a real disk, because a sync to a file system in memory proves nothing."""
 
 from __future__ import annotations
 
@@ -33,26 +33,26 @@ def file_system(path: Path) -> str:
 
 
 @contextmanager
-def work_folder(parent: Path | None) -> Iterator[Path]:
-    """A temporary folder in ``parent``, by default in the temporary or the current folder if that is on a disk."""
-    folder = _new_folder(_on_disk(parent) if parent else _real_disk())
+def work_directory(parent: Path | None) -> Iterator[Path]:
+    """A temporary directory in ``parent``, by default in the system's or the current one, if that is on a disk."""
+    directory = _new_directory(_on_disk(parent) if parent else _real_disk())
     try:
-        yield folder
+        yield directory
     finally:
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def _new_folder(parent: Path) -> Path:
+def _new_directory(parent: Path) -> Path:
     try:
         return Path(tempfile.mkdtemp(prefix="matchengine-", dir=parent))
     except OSError as error:
-        raise ClusterError(f"work folder: cannot create a folder in {parent}: {error.strerror}") from error
+        raise ClusterError(f"work directory: cannot create a directory in {parent}: {error.strerror}") from error
 
 
 def _on_disk(place: Path) -> Path:
     kind = file_system(place)
     if kind in _IN_MEMORY:
-        raise ClusterError(f"work folder: {place} is in memory ({kind}); choose a folder on a disk")
+        raise ClusterError(f"work directory: {place} is in memory ({kind}); choose a directory on a disk")
     return place
 
 
@@ -62,4 +62,4 @@ def _real_disk() -> Path:
         if place.is_dir() and file_system(place) not in _IN_MEMORY:
             return place
     names = ", ".join(map(str, places))
-    raise ClusterError(f"work folder: neither is on a disk: {names}; choose one with --work-dir")
+    raise ClusterError(f"work directory: neither is on a disk: {names}; choose one with --work-dir")

@@ -10,8 +10,8 @@ import stat
 import grpc
 import pytest
 
-from matchengine.replication.auth import folder as folder_module
-from matchengine.replication.auth.folder import TlsFolder, read_credentials
+from matchengine.replication.auth import directory as directory_module
+from matchengine.replication.auth.directory import TlsDirectory, read_credentials
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.client.channel_pool import Channels
 
@@ -19,7 +19,7 @@ TOM = Identity(AccessRole.TRADER, "tom")
 
 
 @pytest.fixture
-def folder(certificates, tmp_path):
+def directory(certificates, tmp_path):
     return shutil.copytree(certificates / "ours" / "tom", tmp_path / "tom")
 
 
@@ -30,26 +30,26 @@ class Clock:
         return self.now
 
 
-def take(certificates, name, folder, *files):
-    """Copy files of another certificate into ``folder``."""
+def take(certificates, name, directory, *files):
+    """Copy files of another certificate into ``directory``."""
     for file in files or ("ca.crt", "tls.crt", "tls.key"):
-        shutil.copy(certificates / name / file, folder / file)
+        shutil.copy(certificates / name / file, directory / file)
 
 
-def test_a_folder_says_for_whom_it_is(folder):
-    found = read_credentials(folder)
+def test_a_directory_says_for_whom_it_is(directory):
+    found = read_credentials(directory)
     assert found.identity == TOM
-    assert found.key == (folder / "tls.key").read_bytes()
+    assert found.key == (directory / "tls.key").read_bytes()
 
 
-def test_files_are_verified_again_only_when_they_have_changed(certificates, folder, monkeypatch):
+def test_files_are_verified_again_only_when_they_have_changed(certificates, directory, monkeypatch):
     verified = []
-    shake_hands = folder_module._shake_hands
-    monkeypatch.setattr(folder_module, "_shake_hands", lambda *ends: verified.append(ends) or shake_hands(*ends))
-    assert read_credentials(folder) == read_credentials(folder)
+    shake_hands = directory_module._shake_hands
+    monkeypatch.setattr(directory_module, "_shake_hands", lambda *ends: verified.append(ends) or shake_hands(*ends))
+    assert read_credentials(directory) == read_credentials(directory)
     assert len(verified) == 1
-    take(certificates, "ours/ada", folder)
-    assert read_credentials(folder).identity.name == "ada"
+    take(certificates, "ours/ada", directory)
+    assert read_credentials(directory).identity.name == "ada"
     assert len(verified) == 2
 
 
@@ -61,35 +61,37 @@ def test_files_are_verified_again_only_when_they_have_changed(certificates, fold
         ("ours/ended", [], r"admin ended in .+ ended on \d.+; make .+ \(matchengine cert client ended --role admin\)"),
     ],
 )
-def test_files_that_cannot_work_are_refused_with_the_reason(certificates, folder, name, files, problem):
-    take(certificates, name, folder, *files)
+def test_files_that_cannot_work_are_refused_with_the_reason(certificates, directory, name, files, problem):
+    take(certificates, name, directory, *files)
     with pytest.raises(ValueError, match=f"tls: .*{problem}"):
-        TlsFolder(folder)
+        TlsDirectory(directory)
 
 
-def test_what_is_missing_or_no_certificate_is_refused(folder):
-    (folder / "ca.crt").write_text("junk")
+def test_what_is_missing_or_no_certificate_is_refused(directory):
+    (directory / "ca.crt").write_text("junk")
     with pytest.raises(ValueError, match="do not fit together"):
-        TlsFolder(folder)
-    (folder / "ca.crt").unlink()
-    with pytest.raises(ValueError, match=r"ca.crt cannot be read: No such file.*`matchengine cert` makes such folders"):
-        TlsFolder(folder)
+        TlsDirectory(directory)
+    (directory / "ca.crt").unlink()
+    with pytest.raises(
+        ValueError, match=r"ca.crt cannot be read: No such file.*`matchengine cert` makes such directories"
+    ):
+        TlsDirectory(directory)
 
 
-def test_a_certificate_is_used_from_its_first_day_on(folder):
+def test_a_certificate_is_used_from_its_first_day_on(directory):
     with pytest.raises(ValueError, match="begins only on"):
-        read_credentials(folder, now=0)
+        read_credentials(directory, now=0)
 
 
 def test_new_files_are_read_within_a_second_and_only_when_they_fit(authority_module, certificates, tmp_path, caplog):
     caplog.set_level("INFO")
     ours = shutil.copytree(certificates / "ours", tmp_path / "ours")
     clock = Clock()
-    tls = TlsFolder(ours / "tom", clock)
+    tls = TlsDirectory(ours / "tom", clock)
     first = tls.current
     authority_module.Authority(ours).issue(TOM, (), 30)
     assert tls.current is first
-    clock.now += folder_module._LOOK_S
+    clock.now += directory_module._LOOK_S
     second = tls.current
     assert second is not first and second.identity == TOM
     take(certificates, "ours/ada", ours / "tom", "tls.key")
@@ -110,19 +112,19 @@ def test_new_files_are_read_within_a_second_and_only_when_they_fit(authority_mod
 def test_files_that_become_usable_as_they_are_are_used(certificates, tmp_path, monkeypatch, caplog):
     """As after a chown, which changes nothing that is looked at; the log has it once."""
     ours = shutil.copytree(certificates / "ours", tmp_path / "ours")
-    clock, read = Clock(), folder_module.read_credentials
-    tls = TlsFolder(ours / "tom", clock)
+    clock, read = Clock(), directory_module.read_credentials
+    tls = TlsDirectory(ours / "tom", clock)
     first = tls.current
     (ours / "tom" / "tls.key").touch()
 
-    def unreadable(folder):
-        raise ValueError(f"{folder} cannot be read")
+    def unreadable(directory):
+        raise ValueError(f"{directory} cannot be read")
 
-    monkeypatch.setattr(folder_module, "read_credentials", unreadable)
+    monkeypatch.setattr(directory_module, "read_credentials", unreadable)
     for _ in range(3):
         clock.now += 1
         assert tls.current is first
-    monkeypatch.setattr(folder_module, "read_credentials", read)
+    monkeypatch.setattr(directory_module, "read_credentials", read)
     clock.now += 1
     assert tls.current is not first
     assert len(caplog.messages) == 1
@@ -134,7 +136,7 @@ def test_a_certificate_ends_with_its_authority(authority_module, tmp_path):
 
 
 def test_new_calls_of_a_client_show_its_new_certificate(authority_module, certificates, tmp_path, monkeypatch):
-    monkeypatch.setattr(folder_module, "_LOOK_S", 0)
+    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
     ours = shutil.copytree(certificates / "ours", tmp_path / "ours")
 
     async def main():
@@ -151,8 +153,8 @@ def test_new_calls_of_a_client_show_its_new_certificate(authority_module, certif
     asyncio.run(main())
 
 
-def test_a_client_knows_what_nodes_call_its_sessions(folder):
-    names = [Channels(tls).client_name(given) for tls in (folder, "") for given in ("desk", "")]
+def test_a_client_knows_what_nodes_call_its_sessions(directory):
+    names = [Channels(tls).client_name(given) for tls in (directory, "") for given in ("desk", "")]
     assert names == ["trader tom/desk", "trader tom", "desk", ""]
 
 

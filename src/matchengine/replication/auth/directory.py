@@ -1,4 +1,4 @@
-"""The folder that ``--tls`` names: a certificate, its key, and the authorities that are trusted.
+"""The directory that ``--tls`` names: a certificate, its key, and the authorities that are trusted.
 
 The files are read again when they have changed.  They arrive one after the other, so what does not fit together is not
 used, and the last good files stay in force.
@@ -65,14 +65,14 @@ class _Verified(NamedTuple):
     client_context: ssl.SSLContext
 
 
-class TlsFolder:
-    """The files in ``folder``; ValueError if they cannot be used, with the reason and the remedy."""
+class TlsDirectory:
+    """The files in ``directory``; ValueError if they cannot be used, with the reason and the remedy."""
 
-    def __init__(self, folder: str | os.PathLike[str], clock: Callable[[], float] = time.monotonic) -> None:
-        self.folder = Path(expand_home(folder))
+    def __init__(self, directory: str | os.PathLike[str], clock: Callable[[], float] = time.monotonic) -> None:
+        self.directory = Path(expand_home(directory))
         self._clock = clock
-        self._stamp = _stamp(self.folder)
-        self._current = read_credentials(self.folder)
+        self._stamp = _stamp(self.directory)
+        self._current = read_credentials(self.directory)
         #: The files that could not be used, of which the log has heard.
         self._refused: tuple[object, ...] | None = None
         self._looked_at = clock()
@@ -98,15 +98,15 @@ class TlsFolder:
                 _log_once(logging.ERROR if expiry.has_passed else logging.WARNING, str(expiry), day(time.time()))
 
     def _look(self) -> None:
-        stamp = _stamp(self.folder)
+        stamp = _stamp(self.directory)
         if stamp == self._stamp:
             return
         try:
-            found = read_credentials(self.folder)
-            if _stamp(self.folder) != stamp:
+            found = read_credentials(self.directory)
+            if _stamp(self.directory) != stamp:
                 return  # files are still arriving
             if found.identity != self._current.identity:
-                raise ValueError(f"tls: {self.folder} is for {found.identity} now, not for {self._current.identity}")
+                raise ValueError(f"tls: {self.directory} is for {found.identity} now, not for {self._current.identity}")
         except ValueError as error:
             if stamp != self._refused:
                 _logger.warning("%(error)s; the files from before stay in force", {"error": error})
@@ -125,17 +125,17 @@ def _log_once(level: int, text: str, today: str) -> None:
     _logger.log(level, "%(notice)s", {"notice": text})
 
 
-def current(tls: TlsFolder | None) -> Credentials | None:
+def current(tls: TlsDirectory | None) -> Credentials | None:
     """The newest files; None without TLS."""
     return None if tls is None else tls.current
 
 
-def _stamp(folder: Path) -> tuple[object, ...]:
+def _stamp(directory: Path) -> tuple[object, ...]:
     """What changes with any of the files."""
     found: list[object] = []
     for name in (AUTHORITIES, CERTIFICATE, KEY):
         try:
-            status = (folder / name).stat()
+            status = (directory / name).stat()
         except OSError:
             found.append(None)
         else:
@@ -143,23 +143,25 @@ def _stamp(folder: Path) -> tuple[object, ...]:
     return tuple(found)
 
 
-def read_credentials(folder: Path, now: float | None = None) -> Credentials:
-    """The files in ``folder``; ValueError unless they fit together and are in force at ``now``, in epoch seconds."""
-    authorities, certificate, key = (_read(folder, name) for name in (AUTHORITIES, CERTIFICATE, KEY))
-    details, server, client = _verified(folder, _stamp(folder))
+def read_credentials(directory: Path, now: float | None = None) -> Credentials:
+    """The files in ``directory``; ValueError unless they fit together and are in force at ``now``, in epoch seconds."""
+    authorities, certificate, key = (_read(directory, name) for name in (AUTHORITIES, CERTIFICATE, KEY))
+    details, server, client = _verified(directory, _stamp(directory))
     names = details.get("subjectAltName", ())
     uris = [value for kind, value in names if kind == "URI"]
     if len(uris) != 1:
-        raise ValueError(f"tls: {folder / CERTIFICATE} has {len(uris)} URIs; one names the node or the client")
+        raise ValueError(f"tls: {directory / CERTIFICATE} has {len(uris)} URIs; one names the node or the client")
     try:
         identity = parse_identity(uris[0])
     except ValueError as error:
-        raise ValueError(f"tls: {folder / CERTIFICATE}: {error}") from None
+        raise ValueError(f"tls: {directory / CERTIFICATE}: {error}") from None
     begins_at, ends_at = ssl.cert_time_to_seconds(details["notBefore"]), end_in(details)
     now = time.time() if now is None else now
     if not begins_at <= now < ends_at:
         what = f"ended on {day(ends_at)}" if now >= ends_at else f"begins only on {day(begins_at)}"
-        raise ValueError(f"tls: the certificate of {identity} in {folder} {what}; make a new one ({remedy(identity)})")
+        raise ValueError(
+            f"tls: the certificate of {identity} in {directory} {what}; make a new one ({remedy(identity)})"
+        )
     hosts = tuple(value for kind, value in names if kind != "URI")
     trusted = server.get_ca_certs()
     # An intermediate authority, which comes with the certificate, is not among them.
@@ -173,21 +175,22 @@ def day(seconds: float) -> str:
     return time.strftime("%Y-%m-%d", time.gmtime(seconds))
 
 
-def _read(folder: Path, name: str) -> bytes:
+def _read(directory: Path, name: str) -> bytes:
     try:
-        return (folder / name).read_bytes()
+        return (directory / name).read_bytes()
     except OSError as error:
         raise ValueError(
-            f"tls: {folder / name} cannot be read: {error.strerror}; `matchengine cert` makes such folders"
+            f"tls: {directory / name} cannot be read: {error.strerror}; `matchengine cert` makes such directories"
         ) from None
 
 
 @lru_cache(maxsize=64)
-def _verified(folder: Path, stamp: tuple[object, ...]) -> _Verified:
-    """Loads the files; ValueError if the key does not fit the certificate or no authority in the folder has signed it.
+def _verified(directory: Path, stamp: tuple[object, ...]) -> _Verified:
+    """Loads the files; ValueError if the key does not fit the certificate or none of the authorities has signed it.
 
-    Python shows the fields only of a certificate that a peer has presented.  So the folder talks to itself.  That takes
-    milliseconds, so the result is kept for further clients of the process, as long as the files have this ``stamp``.
+    Python shows the fields only of a certificate that a peer has presented.  So the directory talks to itself.  That
+    takes milliseconds, so the result is kept for further clients of the process, as long as the files have this
+    ``stamp``.
     """
     del stamp
     server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -199,16 +202,17 @@ def _verified(folder: Path, stamp: tuple[object, ...]) -> _Verified:
     try:
         for context in (server, client):
             context.minimum_version = ssl.TLSVersion.TLSv1_2
-            context.load_verify_locations(folder / AUTHORITIES)
-            context.load_cert_chain(folder / CERTIFICATE, folder / KEY, password="")
+            context.load_verify_locations(directory / AUTHORITIES)
+            context.load_cert_chain(directory / CERTIFICATE, directory / KEY, password="")
         return _Verified(_details_in(server, client), server, client)
     except ssl.SSLCertVerificationError as error:
         raise ValueError(
-            f"tls: no authority in {folder / AUTHORITIES} has signed {folder / CERTIFICATE}: {error.verify_message}"
+            f"tls: no authority in {directory / AUTHORITIES} has signed {directory / CERTIFICATE}: "
+            f"{error.verify_message}"
         ) from None
     except (OSError, ValueError) as error:  # also ssl.SSLError
         reason = getattr(error, "reason", None) or error
-        raise ValueError(f"tls: the files in {folder} do not fit together: {reason}") from None
+        raise ValueError(f"tls: the files in {directory} do not fit together: {reason}") from None
 
 
 def _details_in(server: ssl.SSLContext, client: ssl.SSLContext) -> dict[str, Any]:

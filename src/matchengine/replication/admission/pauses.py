@@ -25,7 +25,7 @@ AT_ONCE_S: Final = 0.05
 COPY_SHARE: Final = 0.01
 _LONGEST_FOR_COPY_S: Final = 2.0
 #: A client that would have to wait longer is refused, in seconds.
-PATIENCE_S: Final = 10.0
+TIMEOUT_S: Final = 10.0
 #: Clients that are remembered; those that have nothing to wait for are forgotten first.
 _MOST_CLIENTS: Final = 8192
 
@@ -66,7 +66,7 @@ class Turn:
         """Wait for the end of this client's earlier work, and as long as that has cost the others."""
         async with self._lock:
             wait_s = self._due_s - time.monotonic() - AT_ONCE_S / SHARE
-            if wait_s > PATIENCE_S:
+            if wait_s > TIMEOUT_S:
                 raise BusyError(
                     f"standstills: {client} has taken more of this node's time than one client may; "
                     f"try again in {wait_s:.0f} s, or ask another node"
@@ -80,7 +80,7 @@ class Turn:
         return not self._lock.locked() and self._due_s <= time.monotonic()
 
 
-class Standstills:
+class Pauses:
     """Gives each client its turns; what the node does by itself has no limit."""
 
     def __init__(self) -> None:

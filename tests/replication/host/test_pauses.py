@@ -8,9 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from matchengine.errors import BusyError
-from matchengine.replication.admission import standstills
+from matchengine.replication.admission import pauses
 from matchengine.replication.admission.caller import CLIENT
-from matchengine.replication.admission.standstills import AT_ONCE_S, PATIENCE_S, SHARE, Standstills
+from matchengine.replication.admission.pauses import AT_ONCE_S, SHARE, TIMEOUT_S, Pauses
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Failure, Outcome
 from matchengine.replication.host.raft_node import RaftNode
@@ -36,8 +36,8 @@ class Time:
 @pytest.fixture
 def time(monkeypatch):
     time = Time()
-    monkeypatch.setattr(standstills.time, "monotonic", time.monotonic)
-    monkeypatch.setattr(standstills.asyncio, "sleep", time.sleep)
+    monkeypatch.setattr(pauses.time, "monotonic", time.monotonic)
+    monkeypatch.setattr(pauses.asyncio, "sleep", time.sleep)
     return time
 
 
@@ -49,7 +49,7 @@ async def work(stops, client, seconds):
 
 def test_a_client_makes_up_for_its_work(time):
     async def scenario():
-        stops = Standstills()
+        stops = Pauses()
         for _ in range(3):
             await work(stops, "tom", 0.2)
         await work(stops, "eve", 0.2)
@@ -61,12 +61,12 @@ def test_a_client_makes_up_for_its_work(time):
 
 def test_a_client_that_took_too_much_is_refused_alone(time):
     async def scenario():
-        stops = Standstills()
-        await work(stops, "tom", 2 * PATIENCE_S * SHARE)
+        stops = Pauses()
+        await work(stops, "tom", 2 * TIMEOUT_S * SHARE)
         with pytest.raises(BusyError, match=r"standstills: tom has taken more .* try again in 20 s"):
             await work(stops, "tom", 0)
         await work(stops, "eve", 0)
-        time.now += 2 * PATIENCE_S
+        time.now += 2 * TIMEOUT_S
         await work(stops, "tom", 0)
 
     asyncio.run(scenario())
@@ -76,7 +76,7 @@ def test_a_client_that_took_too_much_is_refused_alone(time):
 @pytest.mark.parametrize(("seconds", "apart_s"), [(0.01, 1.0), (3.0, 5.0)])
 def test_snapshots_take_a_hundredth_of_the_time_unless_they_are_long(time, seconds, apart_s):
     async def scenario():
-        stops = Standstills()
+        stops = Pauses()
         CLIENT.set("ada")
         for _ in range(3):
             async with stops.turn() as turn:
@@ -146,7 +146,7 @@ def test_who_gives_up_has_the_turn_until_the_node_is_done(tmp_path, monkeypatch)
 
 def test_the_work_of_the_node_itself_has_no_limit(time):
     async def scenario():
-        stops = Standstills()
+        stops = Pauses()
         for _ in range(3):
             await work(stops, "", 1000)
 
@@ -156,7 +156,7 @@ def test_the_work_of_the_node_itself_has_no_limit(time):
 
 def test_a_client_has_one_turn_at_a_time():
     async def scenario():
-        stops, at_once, most = Standstills(), 0, 0
+        stops, at_once, most = Pauses(), 0, 0
 
         async def look(client):
             nonlocal at_once, most
@@ -175,12 +175,12 @@ def test_a_client_has_one_turn_at_a_time():
     assert asyncio.run(scenario()) == (1, 5)
 
 
-@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / standstills.COPY_SHARE), (0.5, 0.5 / SHARE + 2)])
+@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / pauses.COPY_SHARE), (0.5, 0.5 / SHARE + 2)])
 def test_a_copy_of_the_state_counts_more_but_not_without_a_bound(time, monkeypatch, copy_s, wait_s):
-    monkeypatch.setattr(standstills.time, "thread_time", iter((0.0, copy_s)).__next__)
+    monkeypatch.setattr(pauses.time, "thread_time", iter((0.0, copy_s)).__next__)
 
     async def scenario():
-        stops = Standstills()
+        stops = Pauses()
         CLIENT.set("tom")
         async with stops.turn() as turn:
             turn.timed(lambda: None, is_copy=True)()
