@@ -15,14 +15,14 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.v1.exchange_pb2 import SubmitResponse
 from matchengine.venue.client.exchange import ExchangeClient
 
 #: More than is asked for is sent, so that what is measured, pauses included, is at least that.
 _AHEAD = 1.05
 #: From ours to HashiCorp Raft's, and back.
-JOURNEY = 3 * (EngineName.HASHICORP,) + 3 * (EngineName.MATCHENGINE,)
+JOURNEY = 3 * (BackendName.HASHICORP,) + 3 * (BackendName.MATCHENGINE,)
 
 
 class RollingResult(msgspec.Struct, frozen=True):

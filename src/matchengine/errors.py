@@ -113,7 +113,7 @@ class StoppedError(MatchEngineError):
 
 
 class EngineError(MatchEngineError):
-    """The process that runs the engine cannot be started, has failed, or is gone: the node stops."""
+    """The process that runs the backend cannot be started, has failed, or is gone: the node stops."""
 
 
 class MachineError(MatchEngineError):
@@ -143,7 +143,7 @@ class CorruptionError(StorageError):
 
 
 class DataDirError(StorageError):
-    """The data directory belongs to another process, node, engine or format version."""
+    """The data directory belongs to another process, node, backend or format version."""
 
 
 class DataDirInUseError(DataDirError):

@@ -38,8 +38,8 @@ pytestmark = pytest.mark.integration
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def test_both_engines_replicate_one_exchange(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
-    """A node of each engine; each leads once, and roles are checked at both."""
+def test_both_backends_replicate_one_exchange(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
+    """A node of each backend; each leads once, and roles are checked at both."""
     ours = certificates / "ours"
     members = dict(zip("ab", free_addresses(2), strict=True))
     program = go_programs["go"] / "matchengine-hashicorp"

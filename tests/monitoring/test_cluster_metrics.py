@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from prometheus_tools import samples
 
 from matchengine import ExchangeClient
-from matchengine.replication.backends.native import native_engine
+from matchengine.replication.backends.native import native_backend
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
 from matchengine.replication.raft.messages import AppendEntries
 from matchengine.replication.raft.progress import Mode
@@ -28,7 +28,7 @@ async def until(node, holds):
 
 
 def test_the_leader_tells_of_its_log_and_of_a_follower_that_comes_and_goes(run, exchange, monkeypatch):
-    monkeypatch.setattr(native_engine, "open_storage", partial(native_engine.open_storage, segment_bytes=512))
+    monkeypatch.setattr(native_backend, "open_storage", partial(native_backend.open_storage, segment_bytes=512))
 
     async def scenario():
         async with exchange(trailing_entries=1) as leader:

@@ -13,8 +13,8 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
-from matchengine.replication.contracts.backend import EngineName
-from matchengine.tools.chaos.nodes import engines_named
+from matchengine.replication.contracts.backend import BackendName
+from matchengine.tools.chaos.nodes import backends_named
 from matchengine.tools.chaos.run import Options, run_chaos
 from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
 from matchengine.tools.chaos.schedule import LANES, lanes_named
@@ -76,8 +76,8 @@ def chaos(
         if not low <= value <= high:
             complain(f"--{name} {value:g} is not from {low:g} to {high:g}")
             return Exit.USAGE
-    engines = engines_named(engine.split(","))
-    if any(each.name is EngineName.HASHICORP for each in engines):
+    engines = backends_named(engine.split(","))
+    if any(each.name is BackendName.HASHICORP for each in engines):
         require_engine(ClusterEngine.HASHICORP)
     try:
         lanes = lanes_named(faults.split(","))

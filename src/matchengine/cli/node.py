@@ -20,8 +20,8 @@ from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
-from matchengine.replication.config import COUNTS, ENGINE_TIMING, NodeConfig, is_loopback
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.config import BACKEND_TIMING, COUNTS, NodeConfig, is_loopback
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import PROFILES
 from matchengine.replication.server import serve
@@ -99,7 +99,7 @@ def node(
     listen: str = "",
     bootstrap: Annotated[bool, Parameter(negative="")] = False,
     profile: Literal["fast", "hashicorp"] | None = None,
-    engine: EngineName = EngineName.MATCHENGINE,
+    engine: BackendName = BackendName.MATCHENGINE,
     feature_level: str = "",
     order_entry: str = "",
     metrics: str = "",
@@ -212,7 +212,7 @@ def node(
         listen=listen,
         bootstrap=bootstrap,
         engine=engine,
-        timing=PROFILES[profile] if profile else ENGINE_TIMING[engine],
+        timing=PROFILES[profile] if profile else BACKEND_TIMING[engine],
         feature_level=Levels.parse(feature_level) if feature_level else None,
         order_entry=order_entry,
         metrics=metrics,

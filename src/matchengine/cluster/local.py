@@ -18,7 +18,7 @@ from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.raft.settings import HASHICORP
 from matchengine.v1.cluster_pb2 import StatusResponse
 
@@ -31,7 +31,7 @@ _HASH_S: Final = 10.0
 
 
 class ClusterEngine(StrEnum):
-    """The engine of a cluster's nodes."""
+    """The backend of a cluster's nodes."""
 
     MATCHENGINE = "matchengine"
     HASHICORP = "hashicorp"
@@ -39,14 +39,14 @@ class ClusterEngine(StrEnum):
     MIXED = "mixed"
 
 
-def engine_of(engine: ClusterEngine, number: int) -> EngineName:
-    """The engine of the node with this number, from 1.
+def engine_of(engine: ClusterEngine, number: int) -> BackendName:
+    """The backend of the node with this number, from 1.
 
     In a mixed cluster the native founder leads first.  When it is killed, a node on HashiCorp Raft takes over.
     """
     if engine == ClusterEngine.MIXED:
-        return EngineName.MATCHENGINE if number == 1 else EngineName.HASHICORP
-    return EngineName(engine)
+        return BackendName.MATCHENGINE if number == 1 else BackendName.HASHICORP
+    return BackendName(engine)
 
 
 def require_engine(engine: ClusterEngine) -> None:

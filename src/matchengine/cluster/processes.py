@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import ClusterError
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 
 _TAIL_BYTES: Final = 2000
 
@@ -95,7 +95,7 @@ class ChildProcess:
 
 
 class NodeProcess(ChildProcess):
-    """``matchengine node`` with a fixed id, address, engine and data directory."""
+    """``matchengine node`` with a fixed id, address, backend and data directory."""
 
     def __init__(
         self,
@@ -104,7 +104,7 @@ class NodeProcess(ChildProcess):
         directory: Path,
         *,
         bootstrap: bool,
-        engine: EngineName = EngineName.MATCHENGINE,
+        engine: BackendName = BackendName.MATCHENGINE,
         profile: str = "",
         order_entry: str = "",
         tls: str = "",
@@ -126,10 +126,10 @@ def node_command(
     data_dir: Path,
     *,
     bootstrap: bool,
-    engine: EngineName = EngineName.MATCHENGINE,
+    engine: BackendName = BackendName.MATCHENGINE,
     profile: str = "",
 ) -> list[str]:
-    """The command line of a node that stops with its parent process; without ``profile``, the engine's default."""
+    """The command line of a node that stops with its parent process; without ``profile``, the backend's default."""
     command = [sys.executable, "-m", "matchengine.cli.main", "node"]
     command += ["--id", node_id, "--address", address, "--data-dir", str(data_dir), "--until-eof", "--engine", engine]
     command += ["--profile", profile] if profile else []

@@ -11,13 +11,13 @@ from typing import Final, Literal, cast
 
 import msgspec
 
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.user_files import expand_home
 
-ENGINE_TIMING: Final = {EngineName.MATCHENGINE: FAST, EngineName.HASHICORP: HASHICORP}
+BACKEND_TIMING: Final = {BackendName.MATCHENGINE: FAST, BackendName.HASHICORP: HASHICORP}
 #: Busy clients keep at least the rest of the time, in percent.
 _MOST_QUIET_SHARE: Final = 90
 #: Settings that may be 0 or more.
@@ -64,8 +64,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     ``quiet_share`` is the percentage of the time for which a busy client may have to give way to quiet ones.
 
-    ``timing`` is by default the engine's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are taken.
-    ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
+    ``timing`` is by default the backend's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are
+    taken.  ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
     without commands are heard every 30 s, so a minute is the least that is useful.
     ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
     ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose program is ``engine_program`` if it is not where
@@ -83,11 +83,11 @@ class NodeConfig(msgspec.Struct, frozen=True):
     data_dir: str | Path
     listen: str = ""
     bootstrap: bool = False
-    timing: Timing = cast("Timing", None)  # replaced below by the engine's own
+    timing: Timing = cast("Timing", None)  # replaced below by the backend's own
     snapshots: SnapshotPolicy = SnapshotPolicy()
     session_idle_s: float = 600.0
     trailing_entries: int = 10240
-    engine: EngineName | Literal["matchengine", "hashicorp"] = EngineName.MATCHENGINE
+    engine: BackendName | Literal["matchengine", "hashicorp"] = BackendName.MATCHENGINE
     engine_program: str | Path | None = None
     feature_level: Levels | None = None
     members: Mapping[str, str] = {}
@@ -108,10 +108,10 @@ class NodeConfig(msgspec.Struct, frozen=True):
     quiet_share: int = 50
 
     def __post_init__(self) -> None:
-        if self.engine not in tuple(EngineName):
-            raise ValueError(f"engine: {self.engine!r} is not one of {', '.join(EngineName)}")
+        if self.engine not in tuple(BackendName):
+            raise ValueError(f"engine: {self.engine!r} is not one of {', '.join(BackendName)}")
         if cast("Timing | None", self.timing) is None:
-            msgspec.structs.force_setattr(self, "timing", ENGINE_TIMING[EngineName(self.engine)])
+            msgspec.structs.force_setattr(self, "timing", BACKEND_TIMING[BackendName(self.engine)])
         for field, value in (("address", self.address), ("listen", self.listen_address)):
             check_address(field, value)
         check_reachable("address", self.address)
@@ -176,7 +176,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
             raise ValueError(
                 "members: given together with bootstrap; use members for several founders, or bootstrap for one"
             )
-        if self.engine == EngineName.HASHICORP:
+        if self.engine == BackendName.HASHICORP:
             raise ValueError(
                 "members: engine 'hashicorp' founds a cluster of one node; use bootstrap there, and add the others"
             )

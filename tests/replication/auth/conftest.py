@@ -43,7 +43,7 @@ def certificates(authority_module, tmp_path_factory):
 
 @pytest.fixture(params=["matchengine", "hashicorp"])
 def engine(request):
-    """The settings of a node for each engine."""
+    """The settings of a node for each backend."""
     if request.param == "matchengine":
         return {}
     program = request.getfixturevalue("go_programs")["go"] / "matchengine-hashicorp"

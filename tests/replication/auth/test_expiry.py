@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
-from engine_nodes import Nodes, until
+from backend_nodes import Nodes, until
 from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from library_nodes import TIMEOUT_S

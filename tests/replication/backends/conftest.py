@@ -1,4 +1,4 @@
-"""Scenarios with nodes on either engine, on one event loop."""
+"""Scenarios with nodes on either backend, on one event loop."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
-from engine_nodes import TIMEOUT_S, Nodes
+from backend_nodes import TIMEOUT_S, Nodes
 
 
 @pytest.fixture(scope="session")
@@ -18,7 +18,7 @@ def runner() -> Iterator[asyncio.Runner]:
 
 @pytest.fixture
 def play(tmp_path, runner, request):
-    """``play(scenario, engine)`` runs ``scenario(nodes)``."""
+    """``play(scenario, backend)`` runs ``scenario(nodes)``."""
 
     def run(scenario, engine):
         if engine != "matchengine":

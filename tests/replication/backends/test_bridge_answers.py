@@ -5,22 +5,22 @@ from __future__ import annotations
 import asyncio
 import errno
 
-from engine_nodes import Journal
+from backend_nodes import Journal
 
 from matchengine.errors import NotLeaderError
-from matchengine.replication.backends.hashicorp import hashicorp_engine
+from matchengine.replication.backends.hashicorp import hashicorp_backend
 from matchengine.replication.backends.hashicorp.bridge_frames import BridgeOutcome, Code
-from matchengine.replication.backends.hashicorp.hashicorp_engine import HashicorpEngine
+from matchengine.replication.backends.hashicorp.hashicorp_backend import HashicorpBackend
 from matchengine.replication.config import NodeConfig
 
 
-def make_engine(directory):
-    return HashicorpEngine(NodeConfig("a", "127.0.0.1:1", directory, engine="hashicorp"), Journal(), None)
+def make_backend(directory):
+    return HashicorpBackend(NodeConfig("a", "127.0.0.1:1", directory, engine="hashicorp"), Journal(), None)
 
 
 def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):
     async def scenario():
-        engine, found = make_engine(tmp_path), []
+        engine, found = make_backend(tmp_path), []
         engine.read_index(found.append)
         (number,) = engine._requests
         engine._take_outcome(BridgeOutcome(number, Code.UNKNOWN, 0, b"leadership lost while committing log"))
@@ -44,10 +44,10 @@ class CrowdedLoop:
 
 def test_a_connection_that_finds_no_file_descriptor_is_accepted_later(tmp_path, monkeypatch):
     """Otherwise no snapshot would ever be taken again, and the log would grow."""
-    monkeypatch.setattr(hashicorp_engine, "_ACCEPT_PAUSE_S", 0)
+    monkeypatch.setattr(hashicorp_backend, "_ACCEPT_PAUSE_S", 0)
 
     async def scenario():
-        engine, accepted = make_engine(tmp_path), asyncio.get_running_loop().create_future()
+        engine, accepted = make_backend(tmp_path), asyncio.get_running_loop().create_future()
         engine._loop, engine._listener_socket, engine._greet = CrowdedLoop(), None, lambda connection: connection
         engine._background = accepted.set_result
         accepting = asyncio.create_task(engine._accept())

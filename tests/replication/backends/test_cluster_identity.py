@@ -1,4 +1,4 @@
-"""Real nodes on either engine: ports come before files, and nodes of one cluster do not serve those of another."""
+"""Real nodes on either backend: ports come before files, and nodes of one cluster do not serve those of another."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import socket
 
 import grpc
 import pytest
-from engine_nodes import Journal, until
+from backend_nodes import Journal, until
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
-from matchengine.replication.backends.native import native_engine, quiescence, rest
+from matchengine.replication.backends.native import native_backend, quiescence, rest
 from matchengine.replication.backends.native.quiescence import Quiescence
 from matchengine.replication.backends.native.ticker import Ticker
 from matchengine.replication.config import NodeConfig
@@ -51,7 +51,7 @@ def slowdowns(monkeypatch):
     monkeypatch.setattr(quiescence, "_IDLE_MS", 400)
     monkeypatch.setattr(quiescence, "_FOLLOWER_IDLE_MS", 100)
     monkeypatch.setattr(quiescence, "_HEARTBEAT_MS", NEVER_MS)
-    return lambda node: given.setdefault(node._engine._ticker, [])
+    return lambda node: given.setdefault(node._backend._ticker, [])
 
 
 @contextlib.asynccontextmanager
@@ -102,7 +102,7 @@ def test_a_leader_and_its_followers_notice_silence_by_themselves(tmp_path, slowd
     async def scenario():
         async with cluster(tmp_path) as nodes:
             for place, ticks in ((0, 2), (1, 3)):
-                engine = (await quiescent(nodes, slowdowns))[place]._engine
+                engine = (await quiescent(nodes, slowdowns))[place]._backend
                 for _ in range(ticks):
                     engine.replica.tick()
                 await until(lambda: all(1 in slowdowns(node) for node in nodes))
@@ -114,7 +114,7 @@ def test_the_heartbeat_after_a_read_is_punctual(tmp_path, slowdowns, monkeypatch
     async def scenario():
         async with cluster(tmp_path, replace(TIMING, tick_ms=50)) as nodes:
             leader, *_ = await quiescent(nodes, slowdowns)
-            engine = leader._engine
+            engine = leader._backend
             # One of two ticks lies between the regular heartbeats.
             for _ in range(2):
                 await leader.read_index()
@@ -141,7 +141,7 @@ def test_heartbeats_that_were_apart_are_due_together(tmp_path, slowdowns, monkey
         async with cluster(tmp_path, replace(TIMING, tick_ms=50)) as nodes:
             leader, *_ = await quiescent(nodes, slowdowns)
             await asyncio.sleep(0)
-            assert len(set(due(leader._engine.replica))) == 1
+            assert len(set(due(leader._backend.replica))) == 1
 
     monkeypatch.setattr(Quiescence, "_lead", lead_apart)
     asyncio.run(scenario())
@@ -181,6 +181,6 @@ def test_the_leader_keeps_its_ticks_unless_all_members_agree(tmp_path, slowdowns
     if knows_the_call:
         monkeypatch.setattr(Quiescence, "Hold", only_the_first)
     else:
-        monkeypatch.setattr(native_engine, "add_QuiescenceServicer_to_server", lambda *_: None)
+        monkeypatch.setattr(native_backend, "add_QuiescenceServicer_to_server", lambda *_: None)
     asyncio.run(scenario())
     assert not any(attempts)

@@ -1,7 +1,7 @@
 """Commands that wait for their group are not overtaken by what the node is asked next."""
 
 import pytest
-from engine_nodes import until
+from backend_nodes import until
 
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 

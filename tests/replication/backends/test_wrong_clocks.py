@@ -1,4 +1,4 @@
-"""A node whose clock is far from those of the others stamps no entry, on either engine."""
+"""A node whose clock is far from those of the others stamps no entry, on either backend."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import time
 from types import SimpleNamespace
 
 import pytest
-from engine_nodes import leads, until
+from backend_nodes import leads, until
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.host import clock_watch

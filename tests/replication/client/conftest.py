@@ -23,7 +23,7 @@ from matchengine.replication.sessions import ENVELOPE, EnvelopeKind, SessionLimi
 from matchengine.service import exchange_services, serve
 from matchengine.v1.machine_pb2_grpc import add_MachineServicer_to_server
 from matchengine.venue.exchange_machine import ExchangeStateMachine
-from memory_engine import MemoryEngine, MemoryLog
+from memory_backend import MemoryBackend, MemoryLog
 
 DEFAULT_LIMITS = SessionLimits()
 SLICE_BYTES = 5
@@ -115,7 +115,7 @@ class ClusterNode(RaftNode):
         self.cluster = cluster
         self.address = address
         super().__init__(NodeConfig(name, address, "nowhere"), cluster.machine, [serve(*cluster.services(self))])
-        self.engine = self._engine
+        self.engine = self._backend
         self.engine.execute = self._execute
 
     def _execute(self, data):
@@ -171,7 +171,7 @@ class FaultyStream:
 def memory_cluster(monkeypatch):
     """``async with memory_cluster(3) as cluster``."""
     monkeypatch.setattr(
-        raft_node, "make_engine", lambda config, machine, node, _tls: MemoryEngine(node.cluster.log, config, node)
+        raft_node, "make_backend", lambda config, machine, node, _tls: MemoryBackend(node.cluster.log, config, node)
     )
     monkeypatch.setattr(raft_node, "_FAREWELL_S", 0)
     monkeypatch.setattr(slices, "__kwdefaults__", {**slices.__kwdefaults__, "size": SLICE_BYTES})

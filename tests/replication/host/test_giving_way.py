@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from matchengine import NodeConfig
-from matchengine.replication.backends.native.native_engine import NativeEngine
+from matchengine.replication.backends.native.native_backend import NativeBackend
 from matchengine.replication.raft.types import Role
 
 
@@ -25,7 +25,7 @@ class Loop:
 
 
 def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
-    engine = NativeEngine(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
+    engine = NativeBackend(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
     engine._loop = Loop()
     engine._quiescence = SimpleNamespace(look=lambda: None)
     engine._ticker = SimpleNamespace(catch_up=lambda: None, adjust=lambda: None)

@@ -1,6 +1,6 @@
 """How long ago a node knew a leader at work."""
 
-from matchengine.replication.backends.native.native_engine import LeaderContact
+from matchengine.replication.backends.native.native_backend import LeaderContact
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Role
 

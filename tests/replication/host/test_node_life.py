@@ -17,7 +17,7 @@ from grpc.aio._server import Server as GrpcServer
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError, StoppedError, StorageError, UnknownOutcomeError
-from matchengine.replication.backends.native import native_engine
+from matchengine.replication.backends.native import native_backend
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.host import raft_node
@@ -135,7 +135,7 @@ def test_a_node_that_fails_while_it_starts_leaves_nothing_running(
         failing = node(tmp_path, Counter())
 
         def fail(*_: object) -> None:
-            failing._engine.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+            failing._backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
 
         monkeypatch.setattr(raft_node, "add_port", fail)
         with pytest.raises(StorageError, match="gone"):
@@ -255,7 +255,7 @@ def test_a_disk_that_fails_while_the_node_hands_over_is_not_a_clean_stop(tmp_pat
         running = await led(node(tmp_path, Counter()))
 
         async def hand_over(_target: str | None = None) -> None:
-            running._engine.stop(StorageError("the disk is gone"))
+            running._backend.stop(StorageError("the disk is gone"))
             raise RefusedError("nobody there")
 
         running.transfer_leadership = hand_over  # type: ignore[method-assign]
@@ -271,14 +271,14 @@ def test_a_node_whose_files_cannot_be_closed_stops_all_the_same(tmp_path: Path, 
 
     async def scenario() -> None:
         running = await led(node(tmp_path, Counter()))
-        close = running._engine.close
+        close = running._backend.close
 
         async def fail() -> None:
             await close()
             raise OSError("input/output error")
 
-        running._engine.close = fail  # type: ignore[method-assign]
-        running._engine.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+        running._backend.close = fail  # type: ignore[method-assign]
+        running._backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
         async with asyncio.timeout(5):
             with pytest.raises(StorageError, match="gone"):
                 await running.wait_stopped()
@@ -373,7 +373,7 @@ def test_a_start_that_is_cancelled_frees_the_directory(
     tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Although the thread that opens it cannot be cancelled."""
-    opened = native_engine.open_storage
+    opened = native_backend.open_storage
 
     async def scenario() -> None:
         loop = asyncio.get_running_loop()
@@ -382,7 +382,7 @@ def test_a_start_that_is_cancelled_frees_the_directory(
             asyncio.run_coroutine_threadsafe(_cancel(starting), loop).result()
             return opened(*arguments)
 
-        monkeypatch.setattr(native_engine, "open_storage", interrupted)
+        monkeypatch.setattr(native_backend, "open_storage", interrupted)
         starting = asyncio.create_task(node(tmp_path, Counter()).start())
         with pytest.raises(asyncio.CancelledError):
             await starting

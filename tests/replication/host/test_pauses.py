@@ -98,7 +98,7 @@ def test_a_long_snapshot_delays_other_snapshots_and_no_backup(time, monkeypatch,
         future.set_result(Outcome(7) if is_snapshot else (8, "state"))
         return future
 
-    monkeypatch.setattr(node, "_engine", engine)
+    monkeypatch.setattr(node, "_backend", engine)
     monkeypatch.setattr(node, "_asked", asked)
     node._running = True
 
@@ -122,7 +122,7 @@ def test_who_gives_up_has_the_turn_until_the_node_is_done(tmp_path, monkeypatch)
         jobs.append((look, done))
         has_begun.set()
 
-    monkeypatch.setattr(node, "_engine", Mock(replica=Mock(examine=examine)))
+    monkeypatch.setattr(node, "_backend", Mock(replica=Mock(examine=examine)))
     node._running = True
 
     async def scenario():

@@ -69,7 +69,7 @@ def test_a_follower_that_is_silent_is_left_out():
     assert [*asyncio.run(trace()).acknowledged_s] == ["b"]
 
 
-def test_an_engine_that_tells_less_gives_less():
+def test_a_backend_that_tells_less_gives_less():
     async def trace():
         return await trace_entry(Node(status(7, 0, 7), executed=1))
 

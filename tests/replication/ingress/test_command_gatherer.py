@@ -70,7 +70,7 @@ class Node:
         return Outcome(self.index, from_chunks(finish(self.machine.begin(Entry(self.index, 1, data=data)))))
 
     def propose(self, data: bytes, done: Done) -> None:
-        """See :class:`contracts.backend.LocalReplica`; an engine that has stopped calls back at once."""
+        """See :class:`contracts.backend.LocalReplica`; a backend that has stopped calls back at once."""
         self.proposed.append(data)
         if self.refusal is None:
             self.in_flight.append((data, done))
@@ -220,7 +220,7 @@ def test_a_large_command_does_not_overtake_a_small_one_of_its_session():
 
 
 def test_commands_that_fill_an_entry_go_at_once():
-    """And none is above the limit of the engine."""
+    """And none is above the limit of the backend."""
     node = Node()
     size = 1000
     room = (MAX_ENTRY_BYTES - ENVELOPE.size) // (COMMAND_ROW.size + size)
@@ -313,7 +313,7 @@ def test_the_error_of_an_entry_reaches_each_of_its_commands(error):
     assert node.told[3, 1] == node.told[4, 1] == Failure(error)
 
 
-def test_what_waits_when_leadership_is_lost_is_refused_by_the_engine():
+def test_what_waits_when_leadership_is_lost_is_refused_by_the_backend():
     """The entries in flight may still take effect; what has waited never does."""
     node = Node()
     for session in (1, 2, 3, 4):

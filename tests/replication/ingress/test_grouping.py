@@ -1,4 +1,4 @@
-"""When the commands of a crowd go to the engine."""
+"""When the commands of a crowd go to the backend."""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ def test_the_first_leader_of_several_founders_puts_the_levels_in_force(play):
     """Whichever it is, also after a restart; once there is a command, no founder does it any more."""
 
     def has_founded(node):
-        return node._raft._engine.has_founded
+        return node._raft._backend.has_founded
 
     async def scenario(cluster):
         (alone,) = await cluster.start("a")
@@ -181,7 +181,7 @@ def test_a_node_that_was_not_started_says_so(play):
         for ask in (node.status, node.snapshot):
             with pytest.raises(StoppedError, match="has not been started"):
                 await ask()
-            await asyncio.sleep(0)  # the start begins, and has no engine yet
+            await asyncio.sleep(0)  # the start begins, and has no backend yet
         await starting
         assert (await node.status()).id == "a"
         await node.stop()

@@ -74,7 +74,7 @@ def test_a_command_that_does_not_shrink_stays_as_it_is():
 
 
 def test_a_command_that_is_too_large_stays_as_it_is():
-    """The engine then refuses it.  Its block would get into the log, and be malformed there."""
+    """The backend then refuses it.  Its block would get into the log, and be malformed there."""
     command = SessionCommand(1, 1, 0, bytes(MAX_COMMAND_BYTES + 1))
     assert compressed_envelope(command) == command.envelope()
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from matchengine.cli.chaos import run_and_print
-from matchengine.replication.contracts.backend import EngineName
-from matchengine.tools.chaos.nodes import EngineChoice
+from matchengine.replication.contracts.backend import BackendName
+from matchengine.tools.chaos.nodes import BackendChoice
 from matchengine.tools.chaos.run import Least, Options
 from matchengine.tools.chaos.sandbox import run_inside
 from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane
@@ -33,9 +33,9 @@ ANSWERS = 200
 NODE = Path(__file__).with_name("faulty_node.py")
 
 
-class FaultyEngine(EngineChoice):
+class FaultyEngine(BackendChoice):
     def __init__(self, rule: str) -> None:
-        super().__init__(EngineName.MATCHENGINE)
+        super().__init__(BackendName.MATCHENGINE)
         self.name = rule
 
     def command(self, node_id, address, data_dir, *, bootstrap, tls=""):
@@ -43,14 +43,14 @@ class FaultyEngine(EngineChoice):
         return [python, str(NODE), self.name, *arguments]
 
 
-def options(rule: str, engine: EngineName, seed: int, directory: Path) -> Options:
+def options(rule: str, engine: BackendName, seed: int, directory: Path) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
-    if engine == EngineName.HASHICORP:
+    if engine == BackendName.HASHICORP:
         least = Least(faults=2, answers=ANSWERS, books=1)
-        return Options(0, seed, 3, 4, 60, (EngineChoice(engine),), directory, lanes=KILLS, least=least)
+        return Options(0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least)
     if not rule:
         least = Least(faults=12, answers=ANSWERS, books=2)
-        return Options(0, seed, 3, 8, 100, (EngineChoice(engine),), directory, lanes=ALL, least=least)
+        return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=ALL, least=least)
     broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), directory, lanes=FEARED, recovery_s=10, catch_up_s=0)
     if rule == "orders outlast their time":
         return replace(broken, nodes=1, lanes=())  # it shows without a fault
@@ -63,4 +63,4 @@ if __name__ == "__main__":
     if sys.argv[1] != "--inside":
         sys.exit(run_inside([sys.executable, __file__, "--inside", *sys.argv[1:]]))
     _, _, name, engine, number, where = sys.argv
-    sys.exit(run_and_print(options(name, EngineName(engine), int(number), Path(where)), json=True))
+    sys.exit(run_and_print(options(name, BackendName(engine), int(number), Path(where)), json=True))

@@ -1,4 +1,4 @@
-"""A node on an engine in memory, served over loopback gRPC; async tests on one event loop.
+"""A node on a backend in memory, served over loopback gRPC; async tests on one event loop.
 
 gRPC's asyncio stack wants one loop per process, so all tests here share it.
 """
@@ -31,7 +31,7 @@ from matchengine.service import exchange_services, serve
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.venue.server import node_exchange as order_endings
-from memory_engine import MemoryEngine, MemoryLog
+from memory_backend import MemoryBackend, MemoryLog
 
 _RUNNER = pytest.StashKey[asyncio.Runner]()
 
@@ -86,7 +86,7 @@ class Counter:
         return b"hash of " + str(self.sum).encode()
 
 
-class ServedEngine(MemoryEngine):
+class ServedBackend(MemoryBackend):
     """Notes what it is asked for.  Proposals are applied at once, unless ``hold`` is set."""
 
     def __init__(self, config: NodeConfig, node: ServedNode) -> None:
@@ -190,11 +190,11 @@ class ServedEngine(MemoryEngine):
 
 
 class ServedNode(RaftNode):
-    """A node with an engine in memory, whose services are on the test's own server."""
+    """A node with a backend in memory, whose services are on the test's own server."""
 
     def __init__(self, machine: StateMachine) -> None:
         super().__init__(NodeConfig("node1", "127.0.0.1:7001", Path("nowhere")), machine)
-        self.engine = self._engine
+        self.engine = self._backend
         self.read_indexes = 0
         self.served_at = ""
         self._was_started = self._running = True
@@ -229,7 +229,7 @@ class ServedNode(RaftNode):
 
 @pytest.fixture(autouse=True)
 def _engine_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(raft_node, "make_engine", lambda config, _machine, node, _tls: ServedEngine(config, node))
+    monkeypatch.setattr(raft_node, "make_backend", lambda config, _machine, node, _tls: ServedBackend(config, node))
 
 
 @pytest.fixture

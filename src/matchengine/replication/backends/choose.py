@@ -1,4 +1,4 @@
-"""Creates the engine of a node, and reserves the ports that the node needs with it."""
+"""Creates the backend of a node, and reserves the ports that the node needs with it."""
 
 from __future__ import annotations
 
@@ -6,29 +6,29 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.backends.hashicorp.hashicorp_engine import HashicorpEngine
-from matchengine.replication.backends.native.native_engine import NativeEngine
+from matchengine.replication.backends.hashicorp.hashicorp_backend import HashicorpBackend
+from matchengine.replication.backends.native.native_backend import NativeBackend
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.backend import Engine, EngineName, Listener
+from matchengine.replication.contracts.backend import Backend, BackendName, Listener
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.storage.data_dir import is_used
 from matchengine.util.bind_errors import reserve
 
 
-def make_engine(
+def make_backend(
     config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
-) -> Engine:
-    """The engine named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
-    if config.engine == EngineName.HASHICORP:
-        return HashicorpEngine(config, machine, listener)
-    return NativeEngine(config, machine, listener, tls)
+) -> Backend:
+    """The backend named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
+    if config.engine == BackendName.HASHICORP:
+        return HashicorpBackend(config, machine, listener)
+    return NativeBackend(config, machine, listener, tls)
 
 
 def reserve_ports(config: NodeConfig) -> ExitStack:
     """Keep the node's ports from others until the result is closed; blocks, and raises OSError if one is taken."""
     grpc_port = {"listen" if config.listen else "address": config.listen_address}
     others = {field: address for field in ("order_entry", "metrics") if (address := getattr(config, field))}
-    if config.engine != EngineName.HASHICORP:
+    if config.engine != BackendName.HASHICORP:
         return reserve(grpc_port | others)
     # The Raft process binds this port itself, before it writes.  That of a killed node may have it a moment longer.
     if not is_used(Path(config.data_dir)):

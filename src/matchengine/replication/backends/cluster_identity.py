@@ -6,7 +6,7 @@ import asyncio
 import logging
 import secrets
 
-from matchengine.replication.contracts.backend import Engine
+from matchengine.replication.contracts.backend import Backend
 from matchengine.replication.sessions import SessionMachine
 
 logger = logging.getLogger(__name__)
@@ -17,7 +17,7 @@ def new_identity() -> int:
     return 1 + secrets.randbelow(2**64 - 1)
 
 
-async def keep_identity(machine: SessionMachine, engine: Engine) -> None:
+async def keep_identity(machine: SessionMachine, backend: Backend) -> None:
     """Write the identity into the data directory as soon as ``machine`` has it.
 
     A node that starts again executes nothing until it has a leader, and must not take a foreign one for that.
@@ -30,6 +30,6 @@ async def keep_identity(machine: SessionMachine, engine: Engine) -> None:
     finally:
         machine.on_identity = before
     try:
-        await asyncio.to_thread(engine.keep_cluster_id, machine.cluster_id)
+        await asyncio.to_thread(backend.keep_cluster_id, machine.cluster_id)
     except OSError as error:
         logger.warning("the identity of the cluster is written at the next start: %(error)s", {"error": error})

@@ -124,7 +124,7 @@ class Joining:
         return any((server.id, server.address) == (self._id, self._address) for server in servers)
 
     async def _stats(self, address: str) -> Mapping[str, str]:
-        """What the node says about itself, on both engines and on HashiCorp Raft; empty if it does not answer."""
+        """What the node says about itself, on both backends and on HashiCorp Raft; empty if it does not answer."""
         try:
             return await self._admin.stats(address)
         except grpc.aio.AioRpcError:

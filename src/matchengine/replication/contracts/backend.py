@@ -1,11 +1,11 @@
-"""The contract of an engine, which replicates commands and applies them to a state machine.
+"""The contract of a backend, which replicates commands and applies them to a state machine.
 
-The node and its services use an engine through this contract only.  There are two engines: ``engines/native``, and
-``engines/hashicorp``, which runs HashiCorp Raft in a separate process.  Calls return at once.  Each callback is called
-exactly once, on the node's thread, also when the engine stops; before the call returns, if the engine knows the result
-already, such as a refusal.
+The node and its services use a backend through this contract only.  There are two backends: ``backends/native``, and
+``backends/hashicorp``, which runs HashiCorp Raft in a separate process.  Calls return at once.  Each callback is called
+exactly once, on the node's thread, also when the backend stops; before the call returns, if the backend knows the
+result already, such as a refusal.
 
-Errors mean the same on both engines.  After NotLeaderError, BusyError, RefusedError and StoppedError the command was
+Errors mean the same on both backends.  After NotLeaderError, BusyError, RefusedError and StoppedError the command was
 not executed and never will be.  After UnknownOutcomeError it may still take effect.
 """
 
@@ -28,8 +28,8 @@ from matchengine.util.histogram import Histogram
 T = TypeVar("T")
 
 
-class EngineName(StrEnum):
-    """What replicates the log: this library's own engine, or HashiCorp Raft in a separate process."""
+class BackendName(StrEnum):
+    """What replicates the log: this library's own backend, or HashiCorp Raft in a separate process."""
 
     MATCHENGINE = "matchengine"
     HASHICORP = "hashicorp"
@@ -92,12 +92,12 @@ class LogFigures(msgspec.Struct, frozen=True):
 
 
 class EngineStatus(ServerStatus, frozen=True, kw_only=True):
-    """The status of a server, with what its engine adds.
+    """The status of a server, with what its backend adds.
 
     ``fsync_us`` is the median of the last log syncs, ``terms_seen`` the number of terms since the start.
     ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.
     ``syncs`` has the durations of all log syncs, ``peers`` the leader's view of its followers, and ``durable_index``
-    the last entry on this server's disk; only the engine ``matchengine`` knows them.  It also has ``log`` and
+    the last entry on this server's disk; only the backend ``matchengine`` knows them.  It also has ``log`` and
     ``traffic``, if the node has a metrics port.
     """
 
@@ -114,10 +114,10 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
 
 
 class Listener(Protocol):
-    """What the owner of an engine is told and asked, on the node's thread."""
+    """What the owner of a backend is told and asked, on the node's thread."""
 
     def now_ns(self) -> int:
-        """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  An engine has no other clock."""
+        """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  A backend has no other clock."""
         ...
 
     def soft_state_changed(self, state: SoftState) -> None:
@@ -125,7 +125,7 @@ class Listener(Protocol):
         ...
 
     def stopped(self, error: Exception) -> None:
-        """The engine has stopped: StoppedError if it was asked to, otherwise the cause.  Called once."""
+        """The backend has stopped: StoppedError if it was asked to, otherwise the cause.  Called once."""
         ...
 
 
@@ -196,7 +196,7 @@ class LocalReplica(Protocol):
         ...
 
 
-class Engine(Protocol):
+class Backend(Protocol):
     """Runs one server: its log, its state machine and the connections to its peers."""
 
     @property
@@ -213,7 +213,7 @@ class Engine(Protocol):
 
     @property
     def has_founded(self) -> bool:
-        """Whether this node has founded a cluster that has no command yet; known before the engine ever leads."""
+        """Whether this node has founded a cluster that has no command yet; known before the backend ever leads."""
         ...
 
     @property
@@ -231,7 +231,7 @@ class Engine(Protocol):
         ...
 
     def add_to(self, server: Any) -> None:
-        """Add the Raft transport to the node's gRPC server, if the engine uses it."""
+        """Add the Raft transport to the node's gRPC server, if the backend uses it."""
         ...
 
     def stop(self, error: Exception) -> None:

@@ -44,7 +44,7 @@ _INTERVAL_S, _FIRST_S, _RETRY_S = 5.0, 1.0, 0.1
 _ASK_S: Final = 3.0
 #: A node that has not asked for so long was paused, or its steady clock has jumped with the other one.
 _VALID_NS: Final = 15_000_000_000
-#: As many as an engine takes.
+#: As many as a backend takes.
 _MAX_WAITING: Final = 65_536
 
 
@@ -104,7 +104,7 @@ class ClockWatch:
 
     @property
     def must_wait(self) -> bool:
-        """Whether a proposal cannot go to the engine now."""
+        """Whether a proposal cannot go to the backend now."""
         return bool(self._waiting) or not self.stamp_ns()
 
     def hold(self, propose: Callable[[], None], done: Done) -> None:

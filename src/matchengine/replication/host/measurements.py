@@ -117,14 +117,14 @@ class Measurements:
 
 
 class MeasuredMachine:
-    """``inner`` for an engine, with the time that it takes.  Everything else of the node uses ``inner`` itself."""
+    """``inner`` for a backend, with the time that it takes.  Everything else of the node uses ``inner`` itself."""
 
     def __init__(self, inner: SessionMachine, measurements: Measurements) -> None:
         self._inner = inner
         self._measurements = measurements
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """See :class:`contracts.state_machine.StateMachine`; engines call :meth:`begin` instead."""
+        """See :class:`contracts.state_machine.StateMachine`; backends call :meth:`begin` instead."""
         return self._inner.apply(entries)
 
     def begin(self, entry: Entry) -> Execution:

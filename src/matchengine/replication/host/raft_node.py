@@ -1,4 +1,4 @@
-"""A node: an engine, a state machine and the gRPC services, on asyncio."""
+"""A node: a backend, a state machine and the gRPC services, on asyncio."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from matchengine.replication.admission.request_memory import NodeMemory
 from matchengine.replication.admission.session_limit import SessionLimit
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.backends.choose import make_engine, reserve_ports
+from matchengine.replication.backends.choose import make_backend, reserve_ports
 from matchengine.replication.backends.cluster_identity import keep_identity
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, LocalReplica, Outcome, Settle
@@ -108,9 +108,9 @@ class RaftNode:
         self.tls = _open_tls(config)
         #: Compares the node's clock with those of the voters.
         self.clock = ClockWatch(self)
-        self._engine = make_engine(config, machine, self, self.tls)
+        self._backend = make_backend(config, machine, self, self.tls)
         #: What the cluster's members can execute; see ``docs/levels.md``.
-        self.feature_levels = FeatureLevels(self, lambda: self._engine.has_founded, config.feature_level)
+        self.feature_levels = FeatureLevels(self, lambda: self._backend.has_founded, config.feature_level)
         #: Shares the event loop between clients.
         self.turns = FairTurns(config.quiet_share / 100)
         scheduler = LoopScheduler(self.turns)
@@ -158,9 +158,9 @@ class RaftNode:
         self._reader = LeaderReader(self.config.timing.election_timeout_ms / 1000, self.tls)
         # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
         with await shield_opening(asyncio.to_thread(reserve_ports, self.config)):
-            await self._engine.open()
+            await self._backend.open()
         if isinstance(self.machine, SessionMachine):
-            self.run_until_stopped(keep_identity(self.machine, self._engine))
+            self.run_until_stopped(keep_identity(self.machine, self._backend))
         self._running = True
         try:
             await self._serve()
@@ -180,7 +180,7 @@ class RaftNode:
 
     async def _serve(self) -> None:
         # Behind HashiCorp's process, which ends TLS, the server has a private socket.
-        is_forwarded = self._engine.service_address.startswith("unix:")
+        is_forwarded = self._backend.service_address.startswith("unix:")
         identify = None if self.tls is None else forwarded_caller if is_forwarded else caller
         config = self.config
         # That process has one connection for all of its clients.
@@ -194,10 +194,10 @@ class RaftNode:
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
         services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe, expiring))
-        self._engine.add_to(services)
+        self._backend.add_to(services)
         for add in self._services:
             add(self, services)
-        address = self._engine.service_address
+        address = self._backend.service_address
         await self._bind(address, None if is_forwarded else self.tls)
         for endpoint in self._endpoints:
             await endpoint.start()
@@ -213,7 +213,7 @@ class RaftNode:
             raise OSError(await asyncio.to_thread(bind_failure, field, address)) from error
 
     def _limit_connections(self, address: str) -> None:
-        """With HashiCorp's engine, clients are connected to its process, which has watches of its own."""
+        """With HashiCorp's backend, clients are connected to its process, which has watches of its own."""
         self.run_until_stopped(self.port_watch.over_memory())
         port = address.rpartition(":")[2]
         if port.isdigit():
@@ -250,7 +250,7 @@ class RaftNode:
 
     async def _shut_down(self, linger_s: float = 0) -> None:
         self._end_companions()
-        self._engine.stop(StoppedError("the node was asked to stop"))
+        self._backend.stop(StoppedError("the node was asked to stop"))
         self._loop.call_soon(self._set_leading, False)  # an error in a watcher must not prevent the stop
         self._shut.set()
         await asyncio.sleep(max(linger_s, _FAREWELL_S))
@@ -258,7 +258,7 @@ class RaftNode:
             await self._release(endpoint.stop())
         await self._release(self._server.stop(grace=0.5))
         await self._release(self._reader.close())
-        await self._release(self._engine.close())
+        await self._release(self._backend.close())
         self._end_companions()  # those of a start that was still in progress
         self._stopped.set()
 
@@ -274,7 +274,7 @@ class RaftNode:
             logger.exception("node %(node)s could not close everything", {"node": self.config.id})
             self._failure = self._failure or error
 
-    # --- what the engine tells -------------------------------------------------------------
+    # --- what the backend tells -------------------------------------------------------------
 
     def now_ns(self) -> int:
         """See :class:`matchengine.replication.contracts.backend.Listener`."""
@@ -293,7 +293,7 @@ class RaftNode:
             self._give_up()
 
     def _give_up(self) -> None:
-        """Stop without handing leadership over, because the engine has stopped."""
+        """Stop without handing leadership over, because the backend has stopped."""
         if not self._stopping:
             self._stopping = True
             self._closing = self._loop.create_task(self._shut_down())
@@ -360,7 +360,7 @@ class RaftNode:
         return future
 
     def _send_waiting(self) -> None:
-        """What is asked of the engine next must not overtake the commands that wait."""
+        """What is asked of the backend next must not overtake the commands that wait."""
         self.commands.send_waiting()
         self._proposals.send_waiting()
 
@@ -368,14 +368,14 @@ class RaftNode:
         if self.measurements is not None:
             done = self.measurements.proposal(done)
         if not self._leading and self.feature_levels.must_begin:
-            done(Failure(NotLeaderError()))  # the engine may lead already, before this node was told
+            done(Failure(NotLeaderError()))  # the backend may lead already, before this node was told
         else:
-            self._with_stamp(lambda: self._engine.replica.propose(data, done, extensions), done)
+            self._with_stamp(lambda: self._backend.replica.propose(data, done, extensions), done)
 
     def _with_stamp(self, propose: Callable[[], None], done: Done) -> None:
         """Call ``propose()`` as soon as this node's clock may stamp its entry."""
         if not self.clock.must_wait or self._shut.is_set():
-            propose()  # an engine that has stopped says so
+            propose()  # a backend that has stopped says so
         elif self._leading:
             self.clock.hold(propose, done)
         else:
@@ -403,13 +403,13 @@ class RaftNode:
         """
         self._send_waiting()
         return await self.feature_levels.change_membership(
-            change, lambda: self._asked(lambda done: self._engine.replica.change_membership(change, done))
+            change, lambda: self._asked(lambda done: self._backend.replica.change_membership(change, done))
         )
 
     async def transfer_leadership(self, target: str | None = None) -> None:
         """Hand leadership to ``target``, or to the voter that is furthest ahead."""
         self._send_waiting()
-        await self._index(lambda done: self._engine.replica.transfer_leadership(target, done))
+        await self._index(lambda done: self._backend.replica.transfer_leadership(target, done))
 
     async def confirm_read_index(self) -> Index:
         """Leader only: an index from which reads are linearizable, confirmed by a quorum."""
@@ -432,7 +432,7 @@ class RaftNode:
 
     async def reach(self, index: Index) -> None:
         """See :class:`matchengine.replication.ingress.contracts.ReadSource`."""
-        await self._index(lambda done: self._engine.replica.wait_applied(index, done))
+        await self._index(lambda done: self._backend.replica.wait_applied(index, done))
 
     async def snapshot(self) -> Index:
         """Take a snapshot now; returns its index.  NothingNewError when nothing was applied since the last."""
@@ -468,13 +468,13 @@ class RaftNode:
             return look()
 
         timed = turn.timed(look_if_wanted, is_copy=is_copy)
-        asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._engine.replica.examine(timed, done))
+        asked: asyncio.Future[tuple[Index, T]] = self._asked(lambda done: self._backend.replica.examine(timed, done))
         # Until it ends, the client has its turn: otherwise short deadlines would get around the limit.
         return await shield(asked, given_up.set)
 
     async def status(self) -> EngineStatus:
         """The current status of this node."""
-        return await self._ask(self._engine.status)
+        return await self._ask(self._backend.status)
 
     async def _index(self, ask: Callable[[Done], None]) -> Index:
         return (await self._ask(ask)).index
@@ -490,9 +490,9 @@ class RaftNode:
 
     @property
     def _replica(self) -> LocalReplica:
-        """The engine's; StoppedError while it has none."""
+        """The backend's; StoppedError while it has none."""
         self._require_start()
-        return self._engine.replica
+        return self._backend.replica
 
     def _require_start(self) -> None:
         if not self._running:
@@ -529,32 +529,32 @@ class RaftNode:
     @property
     def cluster_id(self) -> str:
         """The identity of the node's cluster; ``""`` below library level 4, and before the node has joined it."""
-        return self.feature_levels.cluster_id or (self._engine.cluster_id if self._running else "")
+        return self.feature_levels.cluster_id or (self._backend.cluster_id if self._running else "")
 
     @property
     def term(self) -> Term:
         """The current term, as far as this node knows; 0 before the start."""
-        return self._engine.replica.soft_state.term if self._running else 0
+        return self._backend.replica.soft_state.term if self._running else 0
 
     @property
     def leader_id(self) -> str:
         """Id of the known leader, or ``""``."""
-        return self._engine.replica.soft_state.leader_id if self._running else ""
+        return self._backend.replica.soft_state.leader_id if self._running else ""
 
     @property
     def leader_address(self) -> str:
         """Address of the known leader, or ``""``."""
-        return self._engine.replica.soft_state.leader_address if self._running else ""
+        return self._backend.replica.soft_state.leader_address if self._running else ""
 
     @property
     def applied(self) -> Index:
         """Index of the newest entry that :attr:`machine` has passed."""
-        return self._engine.replica.applied
+        return self._backend.replica.applied
 
     @property
     def machine_is_readable(self) -> bool:
         """False while a command is half executed, or a snapshot replaces the state."""
-        return self._engine.replica.machine_is_readable
+        return self._backend.replica.machine_is_readable
 
 
 def _open_tls(config: NodeConfig) -> TlsDirectory | None:
@@ -574,7 +574,7 @@ def _open_tls(config: NodeConfig) -> TlsDirectory | None:
 def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
     """What keeps a node that has just started from taking part as its operator may expect; ``""`` if nothing does."""
     if not configuration.servers and config.members:
-        return ""  # the engine has said which cluster it waits for
+        return ""  # the backend has said which cluster it waits for
     if not configuration.servers:
         found = "start it with bootstrap or members, or add it to a cluster"
         return f"belongs to no cluster yet: {found} with `matchengine member add {config.id} {config.address}`"

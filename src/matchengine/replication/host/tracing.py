@@ -29,7 +29,7 @@ _PAUSE_S: Final = 0.001
 class EntryTrace(msgspec.Struct, frozen=True):
     """When the entry ``index`` got where, in seconds since it was proposed.
 
-    ``durable_s`` is for the leader's disk, and ``acknowledged_s`` has the followers by id.  The engine ``hashicorp``
+    ``durable_s`` is for the leader's disk, and ``acknowledged_s`` has the followers by id.  The backend ``hashicorp``
     knows neither.
     """
 

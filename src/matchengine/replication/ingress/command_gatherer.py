@@ -4,9 +4,9 @@
 large command always goes out at once, in an entry of its own, and compressed.
 
 Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
-proposed also when leadership is lost or the node stops: the engine then refuses them.  An error of an entry means for
+proposed also when leadership is lost or the node stops: the backend then refuses them.  An error of an entry means for
 each of its commands what it would mean for an entry of its own.  Memory is bounded: at most one entry's worth of
-commands waits, and the engine bounds what is in flight by bytes.
+commands waits, and the backend bounds what is in flight by bytes.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class GatheringLimits(msgspec.Struct, frozen=True):
 
     Each group of the ``grouping`` is an entry, and each session a client.  A command of ``large_bytes`` is large; an
     entry of ``entry_bytes`` has room for a smaller one.  At most so many small ``commands`` may be without an outcome;
-    this is the engines' limit for entries.
+    this is the backends' limit for entries.
     """
 
     grouping: GroupingLimits = GroupingLimits()

@@ -1,7 +1,7 @@
-"""Decides when the small commands that wait go to the engine, as one group.
+"""Decides when the small commands that wait go to the backend, as one group.
 
 A round of appends, syncs and answers costs the same for one command as for many.  While there are few clients, commands
-go at the end of the turn in which they came, unless two groups are in flight.  The engine would not have begun with
+go at the end of the turn in which they came, unless two groups are in flight.  The backend would not have begun with
 them earlier.  A crowd of clients has one group in flight.  When it is done, the next one waits a moment for the clients
 that have just been answered.  Otherwise a few late ones would take a round for themselves, and all others would wait
 for it.  Clients that send at their own pace do not come back so soon, and after a few such waits the node seldom waits.

@@ -1,4 +1,4 @@
-"""Why a request is refused, beyond what the engine refuses."""
+"""Why a request is refused, beyond what the backend refuses."""
 
 from __future__ import annotations
 

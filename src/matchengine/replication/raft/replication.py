@@ -124,7 +124,7 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
 def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) -> bool:
     """Whether waiting for a newer snapshot has no end, because nothing more is committed.
 
-    This happens when the others have no majority without this follower.  A server of this engine that refuses
+    This happens when the others have no majority without this follower.  A server of this backend that refuses
     everything has applied nothing after the snapshot.  One of HashiCorp Raft may be taken back by it, but it applies
     what follows again, while without the snapshot the cluster would stand still.
     """

@@ -50,7 +50,7 @@ class Ticks(msgspec.Struct, frozen=True):
         )
 
 
-#: For clusters of this engine on one machine or one local network.
+#: For clusters of this backend on one machine or one local network.
 FAST = Timing("fast", 10, 40, 200, 200, 200, 10)
 #: HashiCorp Raft's defaults, for clusters that have its nodes as well.
 HASHICORP = Timing("hashicorp", 10, 100, 1000, 1000, 500, 50)

@@ -29,7 +29,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
 
 
 class ServerStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One server's standing, as every engine tells it.
+    """One server's standing, as every backend tells it.
 
     ``applied_index`` is the newest index that the state machine has passed.
     """

@@ -141,7 +141,7 @@ def command_envelope(session_id: int, sequence: int, acknowledged: int, payload:
 def compressed_envelope(command: SessionCommand) -> bytes:
     """The entry that carries one command, compressed if that saves an eighth; from library level 3 on."""
     if len(command.payload) > MAX_COMMAND_BYTES:
-        return command.envelope()  # for the engine to refuse: its block might fit an entry, but no node expands it
+        return command.envelope()  # for the backend to refuse: its block might fit an entry, but no node expands it
     block = compress(command.payload)
     if len(block) > len(command.payload) * 7 // 8:
         return command.envelope()

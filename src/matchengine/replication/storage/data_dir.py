@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from matchengine.errors import DataDirError, DataDirInUseError
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.storage.files import (
     FileSystem,
     NotRegularError,
@@ -89,11 +89,11 @@ class DataDir:
         *,
         create: bool = True,
         fs: FileSystem | None = None,
-        engine: EngineName = EngineName.MATCHENGINE,
+        engine: BackendName = BackendName.MATCHENGINE,
     ) -> DataDir:
         """Lock the directory of node ``node_id``, and create it if ``create`` is set.
 
-        Raises DataDirError if the directory belongs to another node or engine, or cannot be used.
+        Raises DataDirError if the directory belongs to another node or backend, or cannot be used.
         """
         fs = fs if fs is not None else OsFileSystem()
         if not 0 < len(node_id.encode()) <= _NODE_ID_LIMIT:

@@ -42,7 +42,7 @@ class StoppedLog:
 def stopped_log(path: Path, fs: FileSystem | None = None) -> Iterator[StoppedLog]:
     """The log in the data directory ``path``, which no node can use meanwhile.
 
-    Raises DataDirError if a node runs there, or if it is not the directory of a node on the engine ``matchengine``.
+    Raises DataDirError if a node runs there, or if it is not the directory of a node on the backend ``matchengine``.
     """
     fs = fs if fs is not None else OsFileSystem()
     data_dir = DataDir.open(path, owner_of(path, fs), create=False, fs=fs)

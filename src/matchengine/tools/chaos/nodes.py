@@ -19,7 +19,7 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.raft.settings import HASHICORP
 from matchengine.tools.chaos.disks import SmallDisk
 from matchengine.tools.chaos.network import NetworkHost, inside
@@ -39,7 +39,7 @@ class Place:
     """Runs one node at a time.  If ``is_expected_up`` and the process has ended, the node ended by itself."""
 
     def __init__(
-        self, number: int, host: NetworkHost, engine: EngineChoice, directory: Path, certificates: Certificates
+        self, number: int, host: NetworkHost, engine: BackendChoice, directory: Path, certificates: Certificates
     ) -> None:
         self.name = f"n{number}"
         self.host = host
@@ -48,7 +48,7 @@ class Place:
         self.is_busy = False
         self.process: ChildProcess | None = None
         self.disk = SmallDisk(directory, self.name)
-        self._engine = engine
+        self._backend = engine
         self._directory = directory
         self._certificates = certificates
         self._lives = 0
@@ -63,7 +63,7 @@ class Place:
         self._lives += 1
         node_id = f"{self.name}-{self._lives}"
         tls = self._certificates.node(node_id)
-        command = self._engine.command(node_id, self.address, self.disk.place / node_id, bootstrap=bootstrap, tls=tls)
+        command = self._backend.command(node_id, self.address, self.disk.place / node_id, bootstrap=bootstrap, tls=tls)
         self.process = ChildProcess(node_id, inside(self.host, command), self._directory / f"{node_id}.log")
         self.start()
 
@@ -184,34 +184,34 @@ async def occupied(place: Place) -> AsyncIterator[None]:
         place.is_busy = False
 
 
-# --- engine choice -------------------------------------------------------------------------
-# The engine of each node: matchengine, hashicorp, or both in one cluster.
+# --- backend choice -------------------------------------------------------------------------
+# The backend of each node: matchengine, hashicorp, or both in one cluster.
 
 
-class EngineChoice:
-    """Starts nodes on one engine; without ``profile``, with the engine's default."""
+class BackendChoice:
+    """Starts nodes on one backend; without ``profile``, with the backend's default."""
 
-    def __init__(self, engine: EngineName, profile: str = "") -> None:
+    def __init__(self, engine: BackendName, profile: str = "") -> None:
         self.name = engine
-        self._engine = engine
+        self._backend = engine
         self._profile = profile
 
     def command(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:
         """The command line for the first start and for every restart; ``tls`` is the directory of the certificate."""
         options = node_command(
-            node_id, address, data_dir, bootstrap=bootstrap, engine=self._engine, profile=self._profile
+            node_id, address, data_dir, bootstrap=bootstrap, engine=self._backend, profile=self._profile
         )
         # Without certificates, the network is one of this run alone.
         return [*options, "--tls", tls] if tls else [*options, "--insecure"]
 
 
-def engines_named(names: Sequence[str]) -> tuple[EngineChoice, ...]:
-    """The engines with these names; different engines get the same timing.  Raises ValueError for an unknown name."""
+def backends_named(names: Sequence[str]) -> tuple[BackendChoice, ...]:
+    """The backends with these names; different backends get the same timing.  Raises ValueError for an unknown name."""
     for name in names:
-        if name not in tuple(EngineName):
-            raise ValueError(f"--engine {name!r} is not one of {', '.join(EngineName)}")
+        if name not in tuple(BackendName):
+            raise ValueError(f"--engine {name!r} is not one of {', '.join(BackendName)}")
     profile = HASHICORP.name if len(set(names)) > 1 else ""
-    return tuple(EngineChoice(EngineName(name), profile) for name in names)
+    return tuple(BackendChoice(BackendName(name), profile) for name in names)
 
 
 # --- certificates --------------------------------------------------------------------------

@@ -36,7 +36,7 @@ from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
 from matchengine.tools.chaos.judge import EarlyChecks, Finding, judge
 from matchengine.tools.chaos.network import HostNetwork
-from matchengine.tools.chaos.nodes import Certificates, ChaosCluster, EngineChoice, Place
+from matchengine.tools.chaos.nodes import BackendChoice, Certificates, ChaosCluster, Place
 from matchengine.tools.chaos.operator import ChaosOperator
 from matchengine.tools.chaos.relay import Relay
 from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts
@@ -94,7 +94,7 @@ class Options(msgspec.Struct, frozen=True):
     nodes: int
     clients: int
     rate: float
-    engines: tuple[EngineChoice, ...]
+    engines: tuple[BackendChoice, ...]
     work_dir: Path | None = None
     history: Path | None = None
     lanes: tuple[Lane, ...] = LANES

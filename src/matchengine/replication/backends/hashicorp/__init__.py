@@ -1,1 +1,1 @@
-"""HashiCorp Raft as a node's engine, behind a bridge."""
+"""HashiCorp Raft as a node's backend, behind a bridge."""

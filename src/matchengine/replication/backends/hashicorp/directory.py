@@ -1,4 +1,4 @@
-"""The data directory of a node on this engine."""
+"""The data directory of a node on this backend."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 
 from matchengine.errors import CorruptionError, DataDirInUseError, RecoveryError, StorageError
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.backend import EngineName
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.storage.contracts import REJOIN
 from matchengine.replication.storage.data_dir import DataDir
 
@@ -23,7 +23,7 @@ def open_directory(config: NodeConfig) -> DataDir:
     deadline = time.monotonic() + _ORPHAN_S
     while True:
         try:
-            return _checked(DataDir.open(Path(config.data_dir), config.id, engine=EngineName.HASHICORP))
+            return _checked(DataDir.open(Path(config.data_dir), config.id, engine=BackendName.HASHICORP))
         except DataDirInUseError:
             if time.monotonic() >= deadline:
                 raise
@@ -62,7 +62,7 @@ def _refuse_lost_files(data_dir: DataDir) -> None:
 
 
 def _refuse_forced_members(data_dir: DataDir) -> None:
-    """Refuse to start with a peers.json, because this engine would ignore it."""
+    """Refuse to start with a peers.json, because this backend would ignore it."""
     if data_dir.peers_path.exists():
         raise RecoveryError(
             f"{data_dir.peers_path}: a node on engine 'hashicorp' takes no members by force; nothing was changed: "

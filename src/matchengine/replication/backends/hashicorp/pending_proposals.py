@@ -18,7 +18,7 @@ from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry, EntryType, Index, Term
 from matchengine.util.answers import Answer
 
-#: Limits for the pending commands of one node; they are those of the native engine.
+#: Limits for the pending commands of one node; they are those of the native backend.
 _MOST: Final = 64 * 1024
 _MOST_BYTES: Final = 64 * 1024 * 1024
 

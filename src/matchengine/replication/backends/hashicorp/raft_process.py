@@ -71,7 +71,7 @@ def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path)
     return [str(program), *(f"--{name}={value}" for name, value in options.items())]
 
 
-class EngineProcess:
+class RaftProcess:
     """The child process; ``ended`` gets its exit code.
 
     It inherits ``lock``, so the data directory is locked until both processes of the node have ended.

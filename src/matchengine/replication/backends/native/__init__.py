@@ -1,1 +1,1 @@
-"""The native engine: the replica with its disk, its network and its clock on asyncio."""
+"""The native backend: the replica with its disk, its network and its clock on asyncio."""

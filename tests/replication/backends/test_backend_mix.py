@@ -1,7 +1,7 @@
-"""Nodes of both engines in one cluster: either takes the other's log, and the other's snapshot however large."""
+"""Nodes of both backends in one cluster: either takes the other's log, and the other's snapshot however large."""
 
 import pytest
-from engine_nodes import Journal, reads
+from backend_nodes import Journal, reads
 
 from matchengine.replication.raft.proposals import ChangeKind
 
@@ -11,7 +11,7 @@ BALLAST = bytes(range(256)) * (100 * 4096)  # 100 MiB
 
 
 @pytest.mark.parametrize(("first", "second"), [("matchengine", "hashicorp"), ("hashicorp", "matchengine")])
-def test_a_node_that_lags_gets_the_snapshot_of_the_other_engine(play, go_programs, first, second):
+def test_a_node_that_lags_gets_the_snapshot_of_the_other_backend(play, go_programs, first, second):
     async def scenario(nodes):
         leader = await nodes.led("a", engine=first, machine=Journal(BALLAST), trailing_entries=5)
         for number in range(40):

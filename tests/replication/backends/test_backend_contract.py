@@ -1,4 +1,4 @@
-"""What every engine promises; each promise is shown on both."""
+"""What every backend promises; each promise is shown on both."""
 
 import asyncio
 import shutil
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-from engine_nodes import Journal, leads, small, until
+from backend_nodes import Journal, leads, small, until
 
 from matchengine.errors import (
     DataDirError,
@@ -277,7 +277,7 @@ def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(play, engi
             return (await leader.status()).configuration.get("c") is not None
 
         await until(begun)  # a later leader may well commit it
-        leader._engine.stop(StoppedError("stopped by the test"))
+        leader._backend.stop(StoppedError("stopped by the test"))
         found = await asyncio.gather(*futures, return_exceptions=True)
         assert {type(error) for error in found} <= {UnknownOutcomeError}
         with pytest.raises(StoppedError):
@@ -340,7 +340,7 @@ def test_a_look_at_the_machine_belongs_to_an_index(play, engine):
     play(scenario, engine)
 
 
-def test_a_directory_of_the_other_engine_is_refused(play, engine):
+def test_a_directory_of_the_other_backend_is_refused(play, engine):
     async def scenario(nodes):
         node = await nodes.led()
         await node.stop()
@@ -407,7 +407,7 @@ def test_an_address_in_use_fails_the_start_and_frees_the_directory(play, engine)
 
 
 def test_a_start_that_fails_leaves_nothing_behind(play, engine):
-    """In the way is a file where the engine wants a directory."""
+    """In the way is a file where the backend wants a directory."""
 
     async def scenario(nodes):
         first = await nodes.led()

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.integration
 JOURNEY = ("hashicorp", "hashicorp", "matchengine", "matchengine")
 
 
-def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_other_engine_and_back(go_programs, runner, shared_data):
+def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_other_backend_and_back(go_programs, runner, shared_data):
     commands = load_flash(shared_data / "flash" / "normal-20000-seed1.bin.xz").workload.commands
     steps = []
     result = runner.run(roll(commands, 2_000, progress=steps.append, journey=JOURNEY))

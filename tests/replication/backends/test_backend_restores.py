@@ -5,7 +5,7 @@ import contextlib
 import threading
 
 import pytest
-from engine_nodes import Journal, until
+from backend_nodes import Journal, until
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import BusyError

@@ -1,4 +1,4 @@
-"""Nodes on either engine, in this process and on loopback ports of their own."""
+"""Nodes on either backend, in this process and on loopback ports of their own."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Feature levels with real nodes on either engine: the founder's, the operator's, and programs that are too old."""
+"""Feature levels with real nodes on either backend: the founder's, the operator's, and programs that are too old."""
 
 from __future__ import annotations
 

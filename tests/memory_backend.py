@@ -1,4 +1,4 @@
-"""An engine in memory: the nodes of a cluster share one log and one machine, which has applied all of it."""
+"""A backend in memory: the nodes of a cluster share one log and one machine, which has applied all of it."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ class MemoryLog:
         return Outcome(self.index, result)
 
 
-class MemoryEngine:
-    """One server's part; see :class:`matchengine.replication.contracts.backend.Engine`.
+class MemoryBackend:
+    """One server's part; see :class:`matchengine.replication.contracts.backend.Backend`.
 
-    An engine that is not awake does nothing of what it is asked for before :meth:`wake`.
+    A backend that is not awake does nothing of what it is asked for before :meth:`wake`.
     """
 
     has_founded = False
@@ -54,7 +54,7 @@ class MemoryEngine:
 
     # --- what tests do ---------------------------------------------------------------------
 
-    def follow(self, leader: MemoryEngine | None) -> None:
+    def follow(self, leader: MemoryBackend | None) -> None:
         """``leader`` leads the cluster from now on; it may be this one."""
         role = Role.LEADER if leader is self else Role.FOLLOWER
         self.become(role, *(("", "") if leader is None else (leader._config.id, leader._config.address)))
@@ -74,10 +74,10 @@ class MemoryEngine:
         for action in asked:
             action()
 
-    # --- Engine ----------------------------------------------------------------------------
+    # --- Backend ----------------------------------------------------------------------------
 
     @property
-    def replica(self) -> MemoryEngine:
+    def replica(self) -> MemoryBackend:
         return self
 
     async def open(self) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from engine_nodes import Journal, small, until
+from backend_nodes import Journal, small, until
 
 from matchengine.errors import BusyError
-from matchengine.replication.backends.hashicorp import hashicorp_engine
+from matchengine.replication.backends.hashicorp import hashicorp_backend
 
 pytestmark = pytest.mark.integration
 
@@ -28,7 +28,7 @@ class Observed(Journal):
 def test_a_due_snapshot_is_taken_although_the_limit_is_reached(play, monkeypatch):
     async def scenario(nodes):
         node = await nodes.led(machine=Observed(), snapshots=small(10))
-        monkeypatch.setattr(hashicorp_engine, "_MOST_REQUESTS", 1)
+        monkeypatch.setattr(hashicorp_backend, "_MOST_REQUESTS", 1)
         for _ in range(10):
             node.propose(b"x")
         # The answer to the first barrier comes after the commands, so it is pending when the snapshot is due.

@@ -1,4 +1,4 @@
-"""HashiCorp Raft as the engine of a node: Raft runs in a separate process, the state machine and the services here.
+"""HashiCorp Raft as the backend of a node: Raft runs in a separate process, the state machine and the services here.
 
 Rules of this file: committed entries arrive once each and without gaps; otherwise the node stops.
 """
@@ -54,8 +54,8 @@ from matchengine.replication.backends.hashicorp.pending_proposals import Pending
 from matchengine.replication.backends.hashicorp.raft_process import (
     ROUND_S,
     TIMEOUT_ROUNDS,
-    EngineProcess,
     Pulse,
+    RaftProcess,
     command_line,
     find_program,
     how_it_ended,
@@ -102,8 +102,8 @@ _ERRORS: Final[Mapping[Code, type[MatchEngineError]]] = {
 }
 
 
-class HashicorpEngine:
-    """See :class:`matchengine.replication.contracts.backend.Engine`."""
+class HashicorpBackend:
+    """See :class:`matchengine.replication.contracts.backend.Backend`."""
 
     def __init__(self, config: NodeConfig, machine: StateMachine, listener: Listener) -> None:
         self._config = config
@@ -125,7 +125,7 @@ class HashicorpEngine:
         self._control: Control | None = None
         self._greetings: set[asyncio.Task[None]] = set()
         self._kept = contextlib.ExitStack()
-        #: See :class:`matchengine.replication.contracts.backend.Engine`.
+        #: See :class:`matchengine.replication.contracts.backend.Backend`.
         self.has_founded = False
 
     # --- life ------------------------------------------------------------------------------
@@ -161,7 +161,7 @@ class HashicorpEngine:
         self._accepting = self._loop.create_task(self._accept())
         self._kept.callback(self._accept_no_more)
         command = command_line(program, self._config, bridge=self._directory.path, data=raft_path(self._data_dir))
-        self._process = EngineProcess(command, self._data_dir.lock, self._loop)
+        self._process = RaftProcess(command, self._data_dir.lock, self._loop)
         self._pulse = Pulse(self._loop, self._silent)
         self._process.ended.add_done_callback(lambda _: self._ended())
 
@@ -189,17 +189,17 @@ class HashicorpEngine:
         )
 
     @property
-    def replica(self) -> HashicorpEngine:
-        """The engine itself."""
+    def replica(self) -> HashicorpBackend:
+        """The backend itself."""
         return self
 
     @property
     def cluster_id(self) -> str:
-        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
         return self._data_dir.cluster_id
 
     def keep_cluster_id(self, cluster_id: str) -> None:
-        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
         self._data_dir.keep_cluster_id(cluster_id)
 
     @property
@@ -545,7 +545,7 @@ class HashicorpEngine:
     # --- asking ----------------------------------------------------------------------------
 
     def _ask_index(self, request: BridgeRequest, done: Done, *, lasting: bool = False) -> None:
-        """A ``lasting`` request may still take effect if the engine stops before the answer arrives."""
+        """A ``lasting`` request may still take effect if the backend stops before the answer arrives."""
         begun = self._stopped is None
 
         def told(outcome: frames.BridgeOutcome | Failure) -> None:

@@ -1,4 +1,4 @@
-"""The native engine: the replica with its disk, its network and its clock on asyncio."""
+"""The native backend: the replica with its disk, its network and its clock on asyncio."""
 
 from __future__ import annotations
 
@@ -58,8 +58,8 @@ _LAG_TICKS: Final = 2
 _STAMPS_SEARCHED: Final = 64
 
 
-class NativeEngine:
-    """See :class:`matchengine.replication.contracts.backend.Engine`."""
+class NativeBackend:
+    """See :class:`matchengine.replication.contracts.backend.Backend`."""
 
     def __init__(
         self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
@@ -172,11 +172,11 @@ class NativeEngine:
 
     @property
     def cluster_id(self) -> str:
-        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
         return self._storage.data_dir.cluster_id
 
     def keep_cluster_id(self, cluster_id: str) -> None:
-        """See :class:`matchengine.replication.contracts.backend.Engine`."""
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
         self._storage.data_dir.keep_cluster_id(cluster_id)
 
     @property
