@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// The frames of the bridge; docs/engines.md says who sends which, and what their bodies are.
+// The frames of the bridge; the node's bridge_frames.py says who sends which, and what their bodies are.
 //
 //	u32 length of what follows | u8 kind | body          (all numbers little-endian)
 const (

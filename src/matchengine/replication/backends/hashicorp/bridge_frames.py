@@ -1,4 +1,4 @@
-"""The frames of the bridge; ``docs/engines.md`` describes who sends which.
+"""The frames of the bridge between the node and the Go process that runs HashiCorp Raft.
 
 ``u32 length of what follows | u8 kind | body``, all numbers little-endian.
 """
@@ -28,26 +28,26 @@ _OUTCOME: Final = Struct("<QBQ")
 
 
 class FrameKind(IntEnum):
-    """The types of frames."""
+    """The types of frames, with their bodies.  Go sends those below 16, the node those from 16 to 31."""
 
-    HELLO = 1
-    READY = 2
-    ENTRIES = 3
-    STATE = 4
-    CAPTURE = 5
-    RELEASE = 6
-    OUTCOME = 7
-    FAILURE = 8
-    PING = 9
-    WELCOME = 16
-    APPLIED = 17
-    CAPTURED = 18
-    PROPOSE = 19
-    REQUEST = 20
-    PONG = 21
-    CHUNK = 32
-    END = 33
-    DONE = 34
+    HELLO = 1  # JSON of Hello; opens every connection
+    READY = 2  # u8: 1 if the log has only the founding of the cluster.  Raft runs, its snapshot is restored
+    ENTRIES = 3  # u32 count; each u64 index, u64 term, u8 type, i64 stamp in ns, two u32 lengths, data, extensions
+    STATE = 4  # JSON of ServerStanding
+    CAPTURE = 5  # u64 number of a snapshot: freeze the state
+    RELEASE = 6  # u64 number: the snapshot has ended, successfully or not
+    OUTCOME = 7  # u64 id, u8 Code, u64 index, text or JSON
+    FAILURE = 8  # text: why the sender stops; the node sends it too
+    PING = 9  # u64 number; the next one follows its PONG
+    WELCOME = 16  # JSON of Hello
+    APPLIED = 17  # u64 index; the next ENTRIES, at most 64, wait for it
+    CAPTURED = 18  # u64 number: the state is frozen
+    PROPOSE = 19  # u64 id, i64 stamp in ns, u32 length of data, data, extensions
+    REQUEST = 20  # u64 id, JSON: barrier, await, change, transfer, snapshot, status or shutdown
+    PONG = 21  # u64 number
+    CHUNK = 32  # bytes of a snapshot, in either direction
+    END = 33  # u64 number of those bytes
+    DONE = 34  # the receiver has stored them
 
 
 class Code(IntEnum):
