@@ -196,7 +196,7 @@ class BaseEngine(ABC):
             self._open_book()
             before = self._table.before(self._table.all()[-1])
             if before is not None:
-                # Followers of the symbol ask for what comes after their last report, so its numbers must not begin
+                # Subscribers of the symbol ask for what comes after their last report, so its numbers must not begin
                 # again.
                 self._continue_sequence(before.number)
         return number, reason

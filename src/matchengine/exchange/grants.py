@@ -195,7 +195,7 @@ class Grants:
         refused = {account for account in accounts if not self.covers(trader, account, account)}
         return _marked(batch, range(start, end, COMMAND.size), refused) if refused else batch
 
-    def told_to(self, batch: bytes, client: str, level: int) -> list[AccountRange] | None:
+    def visible_to(self, batch: bytes, client: str, level: int) -> list[AccountRange] | None:
         """The accounts of which an answer may have reports, beside the one that each command names; None for all."""
         if level < EVERY_ROUTE_LEVEL:
             return None

@@ -35,7 +35,7 @@ class ExchangeStateMachine:
 
     def _begin(self, entry: Entry) -> BatchExecution:
         engine = self._engine_at(entry.level)
-        granted = engine.grants.told_to(entry.data, entry.client, entry.level)
+        granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
         # A node stops on NewerVersionError instead of treating it as a fault of the machine.
         try:
             return engine.begin(self._screened(entry), entry.appended_at, granted)
@@ -99,7 +99,7 @@ class RecordedExchange(ExchangeStateMachine):
             return self.begin(entry)
         self.history.is_current = False
         self.phases.reach(entry.index - 1)
-        granted = engine.grants.told_to(entry.data, entry.client, entry.level)
+        granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
         begun = engine.begin_few(self._screened(entry), entry.appended_at, granted)
         if isinstance(begun, BatchExecution):
             return _RecordedExecution(self, entry.index, begun, set())

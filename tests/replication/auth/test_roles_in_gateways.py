@@ -35,7 +35,7 @@ from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server import followers, many_reports
+from matchengine.venue.server import many_reports, subscribers
 
 
 async def rest_order(market):
@@ -176,7 +176,7 @@ def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(cert
 
 @pytest.mark.parametrize(("certificate", "trader"), [("ada", "tom"), ("tom", "")], ids=["of the key", "of the gateway"])
 def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, monkeypatch, certificate, trader):
-    monkeypatch.setattr(followers, "QUIET_S", 0.01)
+    monkeypatch.setattr(subscribers, "QUIET_S", 0.01)
 
     async def main():
         async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path, certificate) as web:

@@ -30,7 +30,7 @@ def test_the_last_step_of_a_large_command_records_it():
     packed = batch(new(1, BUY, 6000, 100), cancel(1))
     execution = node.exchange.begin(Entry(node.index + 1, 1, data=packed, level=1))
     while (chunks := execution.step()) is None:
-        # Followers see the batch when all of it is there.
+        # Subscribers see the batch when all of it is there.
         assert not node.exchange.history.is_current
     assert node.exchange.history[node.exchange.history.end - 1].answer == chunks
 
@@ -380,7 +380,7 @@ def test_feeds_that_begin_or_end_together_cost_no_more_than_one_split(monkeypatc
     assert feeds[99].sequence == 2
 
 
-def test_followers_near_either_end_do_not_look_through_the_whole_feed():
+def test_subscribers_near_either_end_do_not_look_through_the_whole_feed():
     node = Node()
     feed = node.books.follow(1)
     for name in range(1, 101):

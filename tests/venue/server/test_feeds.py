@@ -26,7 +26,14 @@ from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.venue.feeds import positions as positions_module
 from matchengine.venue.feeds.positions import AccountPositions
-from matchengine.venue.server import account_reports, book_changes, feeds, followers, level_changes, order_changes
+from matchengine.venue.server import (
+    account_reports,
+    book_changes,
+    feeds,
+    order_changes,
+    price_level_changes,
+    subscribers,
+)
 from matchengine.venue.server.instrument_rules import pack_instrument
 
 
@@ -206,7 +213,7 @@ async def test_the_positions_behind_a_gap_are_known_although_the_feed_moves_on(m
         for count in (100, 1):  # the first are too many for the feed
             for _ in range(count):
                 trade(exchange, Side.BUY, 1)
-            yield from source.followers.accounts.catch_up()
+            yield from source.subscribers.accounts.catch_up()
 
     def moved_late(*to):
         yield from trade_much()
@@ -216,7 +223,7 @@ async def test_the_positions_behind_a_gap_are_known_although_the_feed_moves_on(m
         for _ in trade_much():
             pass
         monkeypatch.setattr(AccountPositions, "move", moved_late)
-        (told,) = [response async for response in account.news(pb.ReportsResponse)]
+        (told,) = [response async for response in account.updates(pb.ReportsResponse)]
     node.stop_companions()
     assert (told.gap, told.sequence) == (True, exchange.engine.account_sequence(2))
     assert [position.quantity for position in told.positions] == ["202"]
@@ -229,7 +236,7 @@ async def test_a_client_that_is_ahead_of_its_node_is_told_no_positions(make_node
     trade(exchange, Side.BUY, 1)
     source = feeds.FeedsService(node, node.machine.inner)._reports
     async with source.begin(pb.ReportsRequest(account=2, after=9)) as account:
-        assert [response async for response in account.news(pb.ReportsResponse)] == []
+        assert [response async for response in account.updates(pb.ReportsResponse)] == []
     node.stop_companions()
 
 
@@ -249,7 +256,7 @@ async def test_reports_of_small_batches_come_together(market, monkeypatch):
 
 
 async def test_a_live_book_tells_changes_only(market, monkeypatch):
-    monkeypatch.setattr(followers, "QUIET_S", 0.001)  # the node repeats the sequence after this time
+    monkeypatch.setattr(subscribers, "QUIET_S", 0.001)  # the node repeats the sequence after this time
     async with market() as (exchange, reader), aclosing(aiter(reader.follow("ACME"))) as changes:
         (book,) = await take(changes, 1)
         asyncio.get_running_loop().call_later(0.1, exchange.send, order(1, Side.SELL, 5, 10_001))
@@ -338,7 +345,7 @@ async def take_behind_the_gap(batches):
 
 
 async def test_a_book_that_has_changed_in_more_levels_than_it_has_comes_as_a_whole(market, monkeypatch):
-    monkeypatch.setattr(level_changes, "_FEW", 5)
+    monkeypatch.setattr(price_level_changes, "_FEW", 5)
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 1, 10_000))
         stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).Book(pb.BookRequest(symbol="ACME"))
@@ -353,7 +360,7 @@ async def test_a_book_that_has_changed_in_more_levels_than_it_has_comes_as_a_who
 
 async def test_a_large_book_comes_in_slices(market, monkeypatch):
     monkeypatch.setattr(book_changes, "SMALL", 50)
-    monkeypatch.setattr(level_changes, "_LEVELS_PER_SLICE", 20)
+    monkeypatch.setattr(price_level_changes, "_LEVELS_PER_SLICE", 20)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 200)), order(999, Side.BUY, 1, 5))
         book = reader.follow("ACME")
@@ -385,7 +392,7 @@ async def test_trades_that_are_lost_while_a_gap_is_told_are_a_gap_as_well(make_n
     async def trade_much():
         for _ in range(100):
             trade(exchange, Side.BUY, 1)
-        await service._followers.when_current(service._followers.books, lambda: None)
+        await service._subscribers.when_current(service._subscribers.books, lambda: None)
 
     async def send(response):
         told.append(response)
@@ -402,8 +409,8 @@ async def test_trades_that_are_lost_while_a_gap_is_told_are_a_gap_as_well(make_n
     assert [trade.trade_id for trade in told[-1].trades] == [201]
 
 
-async def test_without_news_a_client_is_told_so(market, monkeypatch):
-    monkeypatch.setattr(followers, "QUIET_S", 0.05)
+async def test_without_updates_a_client_is_told_so(market, monkeypatch):
+    monkeypatch.setattr(subscribers, "QUIET_S", 0.05)
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 1, 10_000))
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
@@ -424,7 +431,7 @@ async def test_without_news_a_client_is_told_so(market, monkeypatch):
 
 
 async def test_a_node_that_is_behind_sends_its_client_away(market, monkeypatch):
-    monkeypatch.setattr(followers, "QUIET_S", 0.05)
+    monkeypatch.setattr(subscribers, "QUIET_S", 0.05)
     async with market() as (exchange, reader):
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
         stream = stub.Reports(pb.ReportsRequest(account=1, after=5))
@@ -467,7 +474,7 @@ def define(symbol, tick, listing):
     return pack_instrument(symbol, tick, "1", listing)
 
 
-async def test_followers_go_on_when_an_instrument_gets_another_tick(market):
+async def test_subscribers_go_on_when_an_instrument_gets_another_tick(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 5, 10_001))
         book = reader.follow("ACME")
@@ -488,7 +495,7 @@ async def test_followers_go_on_when_an_instrument_gets_another_tick(market):
         assert [report.last_px for report in (await reader.executions()).reports] == ["100.01", "100.015"]
 
 
-async def test_followers_of_a_delisted_instrument_are_told(market):
+async def test_subscribers_of_a_delisted_instrument_are_told(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 5, 10_001), order(2, Side.BUY, 5, 10_001))
         streams = [reader.trades("ACME", after=0), aiter(reader.follow("ACME")), reader.follow_status("ACME")]

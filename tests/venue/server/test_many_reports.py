@@ -16,15 +16,15 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.feeds.feeds import AccountFeeds
 from matchengine.venue.feeds.positions import AccountPositions
-from matchengine.venue.server import account_reports, feeds, followers, many_reports
+from matchengine.venue.server import account_reports, feeds, many_reports, subscribers
 from matchengine.venue.server.account_reports import AccountReports
 from matchengine.venue.server.work_share import SHARE, TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_records import ReportRow
 
 
-async def test_reports_take_more_time_if_one_follower_hears_of_few_orders(market, monkeypatch):
-    """Each report is caused by an order, but any number of followers could want it."""
-    monkeypatch.setattr(followers, "_MOST_TO_TRADE", 2)
+async def test_reports_take_more_time_if_one_subscriber_hears_of_few_orders(market, monkeypatch):
+    """Each report is caused by an order, but any number of subscribers could want it."""
+    monkeypatch.setattr(subscribers, "_MOST_TO_TRADE", 2)
     used = []
 
     class Noted(WorkShare):
@@ -32,7 +32,7 @@ async def test_reports_take_more_time_if_one_follower_hears_of_few_orders(market
             used.append(self._share)
             return super().working()
 
-    monkeypatch.setattr(followers, "WorkShare", Noted)
+    monkeypatch.setattr(subscribers, "WorkShare", Noted)
     async with market() as (exchange, reader):
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
         streams = []
@@ -52,9 +52,9 @@ async def test_reports_take_more_time_if_one_follower_hears_of_few_orders(market
     assert used == [TRADERS_SHARE, SHARE, SHARE, SHARE, TRADERS_SHARE]
 
 
-async def test_followers_hear_of_a_state_that_is_restored_while_they_are_being_woken(make_node, monkeypatch):
+async def test_subscribers_hear_of_a_state_that_is_restored_while_they_are_being_woken(make_node, monkeypatch):
     """A restore ends on another thread, at any moment."""
-    monkeypatch.setattr(followers, "_BUSY_PAUSE_S", 0)
+    monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 0)
     node = make_node()
     exchange = node.machine.inner
     woken = []
@@ -64,19 +64,19 @@ async def test_followers_hear_of_a_state_that_is_restored_while_they_are_being_w
             super().clear()
             woken.append(self)
             if len(woken) == 1:
-                exchange.history.on_news()
+                exchange.history.on_updates()
 
-    following = followers.Followers(node, exchange)
+    following = subscribers.Subscribers(node, exchange)
     following._woken = Woken()
     following._start()
-    exchange.history.on_news()
+    exchange.history.on_updates()
     for _ in range(20):
         await asyncio.sleep(0)
     node.stop_companions()
     assert len(woken) == 2
 
 
-async def test_earlier_positions_are_found_for_one_follower_after_the_other(make_node, monkeypatch):
+async def test_earlier_positions_are_found_for_one_subscriber_after_the_other(make_node, monkeypatch):
     """Each step takes up to 12 ms: many clients that return at the same time would cost a node its heartbeats."""
     moving = []
 
@@ -89,7 +89,7 @@ async def test_earlier_positions_are_found_for_one_follower_after_the_other(make
 
     monkeypatch.setattr(AccountPositions, "move", move)
     node = make_node()
-    following = followers.Followers(node, node.machine.inner)
+    following = subscribers.Subscribers(node, node.machine.inner)
     async with following.follow(following.accounts, 1) as feed:
         await asyncio.gather(*(following.positions(feed, sequence) for sequence in range(5)))
     node.stop_companions()
@@ -158,7 +158,7 @@ async def test_a_shared_stream_has_packed_reports_unless_they_are_few(market):
 @pytest.mark.parametrize(("packed", "counts"), [(False, [6, 4]), (True, [9, 1])])
 async def test_the_messages_of_a_shared_stream_are_bounded_in_both_forms(market, monkeypatch, packed, counts):
     """Older gateways do not ask for packed reports, and could not read them."""
-    monkeypatch.setattr(followers.Followers, "packed_per_slice", 9)
+    monkeypatch.setattr(subscribers.Subscribers, "packed_per_slice", 9)
     for module in (many_reports, account_reports):
         monkeypatch.setattr(module, "UPDATES_PER_SLICE", 6)
     async with market() as (exchange, reader):
@@ -230,7 +230,7 @@ async def until(check):
 
 
 async def test_a_quiet_stream_costs_one_read_for_all_accounts(make_node, monkeypatch):
-    """Each read is a round through the cluster, and news waits meanwhile."""
+    """Each read is a round through the cluster, and updates wait meanwhile."""
     monkeypatch.setattr(many_reports, "QUIET_S", 0.001)
     gateway = Gateway(make_node(), 10)
     async with gateway.following():
@@ -239,7 +239,7 @@ async def test_a_quiet_stream_costs_one_read_for_all_accounts(make_node, monkeyp
     assert (second - first, third - second) == (1, 1)
 
 
-async def test_news_of_one_account_costs_no_look_at_the_others(make_node, monkeypatch):
+async def test_updates_of_one_account_costs_no_look_at_the_others(make_node, monkeypatch):
     exchange = Market([make_node()])
     gateway, looked_at = Gateway(exchange.nodes[0], 100), set()
     sequence = AccountReports.sequence.fget

@@ -25,8 +25,8 @@ from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.feeds import trades as trades_module
 from matchengine.venue.feeds.feed import Feed, Span
 from matchengine.venue.feeds.history import AppliedBatch
-from matchengine.venue.server import feeds, followers, trade_stream
-from matchengine.venue.server import followers as rests
+from matchengine.venue.server import feeds, subscribers, trade_stream
+from matchengine.venue.server import subscribers as rests
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.work_share import WorkShare
 from matchengine.venue.typed_records import ReportRow, reason_name
@@ -72,7 +72,7 @@ def trades_in(told):
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, monkeypatch, seed):
-    monkeypatch.setattr(followers.Followers, "packed_per_slice", 7)
+    monkeypatch.setattr(subscribers.Subscribers, "packed_per_slice", 7)
     chance = random.Random(seed)
     async with market() as (exchange, reader):
         exchange.put(pack_instrument("BETA", "0.005", "0.25"))
@@ -169,7 +169,7 @@ def test_a_reason_of_a_newer_node_is_told_as_its_number():
     assert [reason_name(number) for number in (0, 2, 255)] == ["", "UNKNOWN_ORDER", "255"]
 
 
-def test_the_latest_trades_are_found_once_for_all_followers(monkeypatch):
+def test_the_latest_trades_are_found_once_for_all_subscribers(monkeypatch):
     monkeypatch.setattr(trades_module, "_KEPT_BYTES", 2 * (trades_module._OVERHEAD + TRADE.size))
     recent, searched = trades_module.RecentTrades(), []
 
@@ -208,8 +208,8 @@ def traded(instrument, trade_id):
     return BOOK_UPDATE.pack(UpdateAction.TRADED, Side.BUY, 0, instrument, 77, 100, 5, trade_id)
 
 
-async def test_messages_are_smaller_for_many_followers(market, monkeypatch):
-    monkeypatch.setattr(followers, "_PACKED_FOR_ALL", 600)
+async def test_messages_are_smaller_for_many_subscribers(market, monkeypatch):
+    monkeypatch.setattr(subscribers, "_PACKED_FOR_ALL", 600)
     async with market() as (exchange, reader):
         exchange.send(*(order(name, Side.SELL, 1, 100) for name in range(1, 601)))
         other = stub_of(exchange, reader).Reports(pb.ReportsRequest(account=2))
@@ -223,29 +223,29 @@ async def test_messages_are_smaller_for_many_followers(market, monkeypatch):
     ("start", "told", "waiting", "rests_s"),
     [(7, 512, 0, []), (7, 1000, 999, [0.01]), (7, 1000, 1000, []), (7, 9000, 0, [0.05]), (8, 9000, 0, [])],
 )
-async def test_a_follower_rests_after_much_news_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
+async def test_a_subscriber_rests_after_much_updates_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
     slept = []
     monkeypatch.setattr(rests, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
     await rests.rest(SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, rests.REPORTS_S)
     assert slept == pytest.approx(rests_s)
 
 
-async def test_a_feed_for_which_no_follower_waits_is_read_seldom(make_node, monkeypatch):
-    monkeypatch.setattr(followers, "_PAUSE_S", 0)
-    monkeypatch.setattr(followers, "_BUSY_PAUSE_S", 3600)
+async def test_a_feed_for_which_no_subscriber_waits_is_read_seldom(make_node, monkeypatch):
+    monkeypatch.setattr(subscribers, "_PAUSE_S", 0)
+    monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 3600)
     exchange = Market([make_node()])
     node = exchange.nodes[0]
-    following = feeds.FeedsService(node, node.machine.inner)._followers
+    following = feeds.FeedsService(node, node.machine.inner)._subscribers
     async with following.follow(following.books, 1) as feed:
         for name in (1, 2, 3):
             exchange.send(order(name, Side.SELL, 1, 100))
             for _ in range(20):
                 await asyncio.sleep(0)
         assert feed.sequence == 1
-        monkeypatch.setattr(followers, "_BUSY_PAUSE_S", 0)
-        assert await following.news(feed, 1)
+        monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 0)
+        assert await following.updates(feed, 1)
         exchange.send(order(4, Side.SELL, 1, 100))
         async with asyncio.timeout(30):
-            while feed.sequence < 4:  # noqa: ASYNC110 - a follower that waited would have it read
+            while feed.sequence < 4:  # noqa: ASYNC110 - a subscriber that waited would have it read
                 await asyncio.sleep(0)
     node.stop_companions()

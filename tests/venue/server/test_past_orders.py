@@ -15,8 +15,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.feeds.feeds import AccountFeeds
-from matchengine.venue.server import executions, level_changes, market_data, trade_stream
-from matchengine.venue.server.followers import Followers
+from matchengine.venue.server import executions, market_data, price_level_changes, trade_stream
+from matchengine.venue.server.subscribers import Subscribers
 
 
 def sell_five(exchange):
@@ -204,8 +204,8 @@ async def test_the_rejection_of_a_namesake_is_not_taken_for_the_end_of_a_replace
 
 async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
     monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 7)
-    monkeypatch.setattr(Followers, "packed_per_slice", 7)
-    monkeypatch.setattr(level_changes, "_MOST_BYTES", 1_000)
+    monkeypatch.setattr(Subscribers, "packed_per_slice", 7)
+    monkeypatch.setattr(price_level_changes, "_MOST_BYTES", 1_000)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 60)))
         book = reader.follow("ACME")

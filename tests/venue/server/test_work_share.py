@@ -1,4 +1,4 @@
-"""Followers of a busy node wait, and those of an idle one do not."""
+"""Subscribers of a busy node wait, and those of an idle one do not."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def clock(monkeypatch):
 
 
 def waited(clock, share, seconds):
-    """How long a follower waits behind so much work."""
+    """How long a subscriber waits behind so much work."""
     with share.working():
         clock.work(seconds)
     began = clock.now
@@ -52,7 +52,7 @@ def waited(clock, share, seconds):
 
 
 @pytest.mark.parametrize(("load", "part"), [(1.0, SHARE), (0.4, SHARE), (1.0, TRADERS_SHARE)])
-def test_followers_of_a_busy_node_get_their_share_of_its_processor_time(clock, load, part):
+def test_subscribers_of_a_busy_node_get_their_share_of_its_processor_time(clock, load, part):
     clock.load = load
     share, began, used = WorkShare(part), clock.now, clock.used
     assert waited(clock, share, AT_ONCE_S / 2) == 0
@@ -84,7 +84,7 @@ def test_a_busy_node_tells_when_its_share_is_used_up(clock):
     assert share.is_used_up
 
 
-def test_followers_of_an_idle_node_get_half_of_the_time(clock):
+def test_subscribers_of_an_idle_node_get_half_of_the_time(clock):
     clock.load = 0.1
     share = WorkShare()
     waits = [waited(clock, share, 0.01) for _ in range(100)]
@@ -92,7 +92,7 @@ def test_followers_of_an_idle_node_get_half_of_the_time(clock):
     assert sum(waits) == pytest.approx(100 * 0.01, rel=0.1)
 
 
-def test_followers_do_not_pay_later_for_what_an_idle_node_has_sent_them(clock):
+def test_subscribers_do_not_pay_later_for_what_an_idle_node_has_sent_them(clock):
     clock.load = 0.0
     share = WorkShare()
     for _ in range(200):
@@ -111,7 +111,7 @@ def test_a_node_that_waits_for_a_processor_is_busy(clock):
     assert sum(waits[-50:]) / 50 == pytest.approx(left / (SHARE * clock.load + LEAST_SHARE), rel=0.05)
 
 
-def test_followers_take_turns(clock):
+def test_subscribers_take_turns(clock):
     share, told = WorkShare(), []
 
     async def follow(name):

@@ -101,8 +101,10 @@ def _texts(packed: pb.PackedReports) -> dict[int, str]:
     return {number: texts[number] for number in texts}
 
 
-def _instrument(told: pb.Instrument) -> Instrument:
+def _instrument(definition: pb.Instrument) -> Instrument:
     """The sizes have all decimals of the instrument."""
-    sizes = (told.tick_size, told.lot_size)
+    sizes = (definition.tick_size, definition.lot_size)
     decimals = (len(size.partition(".")[2]) for size in sizes)
-    return Instrument(told.instrument, told.symbol, *decimals, *(int(size.replace(".", "")) for size in sizes))
+    return Instrument(
+        definition.instrument, definition.symbol, *decimals, *(int(size.replace(".", "")) for size in sizes)
+    )

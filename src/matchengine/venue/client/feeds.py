@@ -26,7 +26,7 @@ StreamOpener: TypeAlias = Callable[[FeedsStub, int | None], Any]
 
 T = TypeVar("T")
 
-#: Without news, nodes send an empty response every few seconds; after this time, a node is taken for lost.
+#: Without updates, nodes send an empty response every few seconds; after this time, a node is taken for lost.
 SILENCE_S: Final = 12
 #: How often a silent stream that follows the leader looks whether there is another one.
 _LOOK_S: Final = 0.25

@@ -43,15 +43,15 @@ class _Live(ABC, Generic[R, L]):
         self._is_known = False
 
     async def __aiter__(self) -> AsyncGenerator[Self]:
-        told: int | None = None
+        published: int | None = None
         while True:
             async with aclosing(self._nodes.stream(self._open, self._after)) as responses:
                 async for response in responses:
                     if not self._take(response):
                         break
                     # A node repeats the sequence when nothing happens, to show that it is alive.
-                    if not response.more and self.sequence != told:
-                        told = self.sequence
+                    if not response.more and self.sequence != published:
+                        published = self.sequence
                         yield self
             await pause()
 
@@ -150,8 +150,8 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
     def _apply(self, response: pb.BookResponse) -> None:
         bids = (self._bids, self._changed_bids, response.bids)
         asks = (self._asks, self._changed_asks, response.asks)
-        for levels, changed, news in (bids, asks):
-            for level in news:
+        for levels, changed, updates in (bids, asks):
+            for level in updates:
                 ticks = level.price_ticks
                 changed[ticks] = level
                 if level.orders:

@@ -68,7 +68,7 @@ class Feed:
         self._pick = pick
         self._record_bytes = record_bytes
         self._most_spans = most_spans
-        self.followers = 0
+        self.subscribers = 0
         self.most_bytes = 0
         self.restart(sequence, position)
 
@@ -136,7 +136,7 @@ class Feed:
         """The spans from this place on."""
         spans, count = self._spans, len(self._spans) - first
         # A deque can only be read from its ends, and from the last one it takes three times as long for each span.
-        # Most followers are near that end, and there may be hundreds of thousands of spans.
+        # Most subscribers are near that end, and there may be hundreds of thousands of spans.
         if first < 3 * count:
             return islice(spans, first, None)
         return reversed([*islice(reversed(spans), count)])

@@ -1,4 +1,4 @@
-"""Keeps the feeds that have followers up to date with the history."""
+"""Keeps the feeds that have subscribers up to date with the history."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Feeds(ABC):
 
     They are read when :meth:`catch_up` is called.  That is a generator, which pauses often enough for other work; no
     two may run at a time.  All feeds together keep about ``most_bytes``, and each at most as many batches as the
-    history may.  A feed gives room back only when it has news, so one that has become quiet may double the total.
+    history may.  A feed gives room back only when it has updates, so one that has become quiet may double the total.
     """
 
     def __init__(self, engine: MatchingEngine, history: History, most_bytes: int = HISTORY_BYTES) -> None:
@@ -47,7 +47,7 @@ class Feeds(ABC):
         #: Knows the numbers of all feeds, or None if feeds have come or gone since it was made.
         self._splitter: RecordSplitter | None = None
         self._position = history.end
-        #: Feeds with news; emptied by those who tell the followers.
+        #: Feeds with updates; emptied by those who publish to the subscribers.
         self.changed = set[Feed]()
 
     #: Size of a record.
@@ -66,7 +66,7 @@ class Feeds(ABC):
     def _records(splitter: RecordSplitter, batch: AppliedBatch) -> Iterator[list[tuple[int, bytes]]]:
         """The records of these numbers in each chunk of a batch."""
 
-    # --- followers -------------------------------------------------------------------------
+    # --- subscribers -------------------------------------------------------------------------
 
     @property
     def is_caught_up(self) -> bool:
@@ -74,7 +74,7 @@ class Feeds(ABC):
         return self._history.is_current and self._position == self._history.end
 
     @property
-    def has_followers(self) -> bool:
+    def has_subscribers(self) -> bool:
         """Whether anybody follows any of the feeds."""
         return bool(self._feeds)
 
@@ -84,7 +84,7 @@ class Feeds(ABC):
         if feed is None:
             feed = self._feeds[number] = self._new(number)
             self._splitter = None
-        feed.followers += 1
+        feed.subscribers += 1
         return feed
 
     def detached(self, number: int) -> Feed:
@@ -97,9 +97,9 @@ class Feeds(ABC):
         return feed
 
     def leave(self, feed: Feed) -> None:
-        """One follower less; a feed without any is forgotten."""
-        feed.followers -= 1
-        if not feed.followers:
+        """One subscriber less; a feed without any is forgotten."""
+        feed.subscribers -= 1
+        if not feed.subscribers:
             del self._feeds[feed.number]
             self._bytes -= feed.size
             self._splitter = None
@@ -123,7 +123,7 @@ class Feeds(ABC):
         return self._splitter
 
     def _share_with(self, feed: Feed) -> None:
-        """Give a feed that has followers the room that the others do not use, and at least an equal part of all."""
+        """Give a feed that has subscribers the room that the others do not use, and at least an equal part of all."""
         feed.most_bytes = max(self._most_bytes // len(self._feeds), self._most_bytes - self._bytes + feed.size)
 
     # --- reading the history ---------------------------------------------------------------
@@ -147,7 +147,7 @@ class Feeds(ABC):
             parts = yield from self._parts_of(self._split(), batch)
             for number, (count, kept) in parts.items():
                 followed = self._feeds.get(number)
-                # Its last follower may have left during a pause, or the one who read this batch before gave up in one.
+                # Its last subscriber may have left during a pause, or an earlier reader gave up in one.
                 if followed is not None and not followed.has(self._position):
                     self._share_with(followed)
                     before = followed.size
@@ -164,7 +164,7 @@ class Feeds(ABC):
 
     def reach_back(self, feed: Feed, sequence: int) -> Generator[None]:
         """Extend a feed to an earlier sequence, as far as the history goes and there is room."""
-        if feed.followers:
+        if feed.subscribers:
             self._share_with(feed)
         splitter, read = RecordSplitter([feed.number]), 0
         while feed.start > sequence and feed.position > self._history.begin and not feed.is_full:
@@ -177,7 +177,7 @@ class Feeds(ABC):
             if feed.number in parts:
                 before = feed.size
                 feed.add_before(position, batch, *parts[feed.number])
-                if feed.followers:
+                if feed.subscribers:
                     self._bytes += feed.size - before
             read += 1
             if read % _BATCHES == 0:
@@ -191,7 +191,7 @@ class Feeds(ABC):
                 counts[number] = counts.get(number, 0) + count
             if len(chunk) > _LARGE:
                 yield
-        # Copying thousands of records would cost more than all else here, and followers may never get to read them.  A
+        # Copying thousands of records would cost more than all else here, and subscribers may never read them.  A
         # feed must not keep a batch of which it has only a small part, though.
         size = batch.size
         if len(counts) == 1 and size <= min(_LARGE, 2 * REPORT.size * sum(counts.values())):

@@ -50,7 +50,7 @@ def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:
 class History:
     """Keeps batches up to ``most_bytes`` and ``most_batches``, numbered by their position; the first is ``begin``.
 
-    ``on_news()`` is called after every change, after a restore on another thread.
+    ``on_updates()`` is called after every change, after a restore on another thread.
     """
 
     def __init__(self, most_bytes: int = HISTORY_BYTES, most_batches: int = HISTORY_BATCHES) -> None:
@@ -64,7 +64,7 @@ class History:
         self.begin = 0
         #: Whether the engine stands behind the last batch: nothing is half executed, and no restore is running.
         self.is_current = True
-        self.on_news: Callable[[], None] = _nothing
+        self.on_updates: Callable[[], None] = _nothing
 
     @property
     def since(self) -> int:
@@ -91,14 +91,14 @@ class History:
             self._forgotten = oldest.time
             self.begin += 1
         self.is_current = True
-        self.on_news()
+        self.on_updates()
 
     def restored(self, time: int) -> None:
         """Note, on any thread, that the engine has the state of another ``time``, to which the batches do not lead."""
         self._forgotten = time
         self._is_outdated = True
         self.is_current = True
-        self.on_news()
+        self.on_updates()
 
     def forget_if_outdated(self) -> None:
         """Drop all batches from before a restore.  A position is left out, which tells readers of the gap."""

@@ -1,4 +1,4 @@
-"""How followers of a symbol go on when its instrument is changed, or delisted and listed again.
+"""How subscribers of a symbol go on when its instrument is changed, or delisted and listed again.
 
 The sequence of a symbol's latest instrument begins where that of the one before it has ended.
 """
@@ -21,5 +21,5 @@ def first_behind(engine: MatchingEngine, symbol: str, sequence: int) -> Instrume
 
 
 def has_ended(engine: MatchingEngine, instrument: int, sequence: int) -> bool:
-    """Whether nothing will come behind ``sequence`` in this instrument; followers then ask for the symbol again."""
+    """Whether nothing will come behind ``sequence`` in this instrument; subscribers then ask for the symbol again."""
     return engine.is_delisted(instrument) and sequence >= engine.book_sequence(instrument)

@@ -1,4 +1,4 @@
-"""The trades of an instrument, as records that everyone may see; the latest are kept for further followers."""
+"""The trades of an instrument, as records that everyone may see; the latest are kept for further subscribers."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _OVERHEAD: Final = 300
 
 
 class RecentTrades:
-    """Finds the trades of spans, and keeps the latest, so that further followers of an instrument cost little."""
+    """Finds the trades of spans, and keeps the latest, so that further subscribers of an instrument cost little."""
 
     def __init__(self) -> None:
         self._kept: OrderedDict[tuple[int, int, int], bytes] = OrderedDict()

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 from matchengine.exchange.layout import REPORT
 from matchengine.util.answers import pieces
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.followers import READ_BYTES, UPDATES_PER_SLICE, Followers
 from matchengine.venue.server.grants import require_account
 from matchengine.venue.server.node_exchange import engine_of
 from matchengine.venue.server.packed_reports import ReportPacker
+from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE, Subscribers
 from matchengine.venue.server.translation import Translator
 
 if TYPE_CHECKING:
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 class ReportSource:
     """Begins the reports of accounts for clients."""
 
-    def __init__(self, node: RaftNode, followers: Followers) -> None:
+    def __init__(self, node: RaftNode, subscribers: Subscribers) -> None:
         self.node = node
-        self.followers = followers
+        self.subscribers = subscribers
         self.translator = Translator(node)
 
     @asynccontextmanager
@@ -37,13 +37,13 @@ class ReportSource:
         Raises ForbiddenError for the account of somebody else.
         """
         require_account(self.node, request.account, request.trader)
-        accounts = self.followers.accounts
-        async with self.followers.follow(accounts, request.account) as feed:
+        accounts = self.subscribers.accounts
+        async with self.subscribers.follow(accounts, request.account) as feed:
             sequence = feed.sequence
             if request.HasField("after"):
                 sequence = request.after
-                await self.followers.reach_back(accounts, feed, sequence)
-            positions = await self.followers.positions(feed, sequence)
+                await self.subscribers.reach_back(accounts, feed, sequence)
+            positions = await self.subscribers.positions(feed, sequence)
             # The log has gone on meanwhile, perhaps with a revocation.
             require_account(self.node, request.account, request.trader)
             yield AccountReports(self, feed, positions, request)
@@ -62,8 +62,8 @@ class AccountReports:
         self.trader = request.trader
         self._source = source
         self._positions = positions
-        #: Where the work for the last news counts.
-        self.share = source.followers.share
+        #: Where the work for the last updates counts.
+        self.share = source.subscribers.share
 
     @property
     def sequence(self) -> int:
@@ -85,38 +85,38 @@ class AccountReports:
         response.gap = gap
         return response
 
-    async def news(
+    async def updates(
         self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
     ) -> AsyncIterator[pb.ReportsResponse]:
-        """All that is new, in slices; without news, how the account stands, if that is known.
+        """All that is new, in slices; without updates, how the account stands, if that is known.
 
         Raises ForbiddenError if the account was revoked.
         """
-        followers, feed = self._source.followers, self.feed
+        subscribers, feed = self._source.subscribers, self.feed
         if self._positions.are_outdated:
-            self._positions = await followers.positions(feed, self.sequence)
-        self.share = followers.share_of(feed, self.sequence)
+            self._positions = await subscribers.positions(feed, self.sequence)
+        self.share = subscribers.share_of(feed, self.sequence)
         # After the wait, in which the feed may have got reports from behind a revocation.
         self.require_grant()
         spans = feed.since(self.sequence, READ_BYTES)
         if spans is None:
-            self._positions = await followers.positions(feed, feed.start)
+            self._positions = await subscribers.positions(feed, feed.start)
             if self._positions.are_outdated:
                 # The feed has moved on meanwhile.  Where it ends, the positions are always known.
-                self._positions = await followers.when_current(
-                    followers.accounts, lambda: followers.positions_now(feed)
+                self._positions = await subscribers.when_current(
+                    subscribers.accounts, lambda: subscribers.positions_now(feed)
                 )
         if not spans:
             if self.is_known:  # otherwise the client is ahead of this node
                 yield self.stand(new_response(), gap=spans is None)
             return
-        most = followers.packed_per_slice if is_packed else UPDATES_PER_SLICE
-        news = self._pieces(spans, most)
+        most = subscribers.packed_per_slice if is_packed else UPDATES_PER_SLICE
+        updates = self._pieces(spans, most)
         while self.sequence < spans[-1].sequence:
             response, first = new_response(), self.sequence
             with self.share.working():
                 add = self._filler(response, is_packed=is_packed)
-                for data, span in news:
+                for data, span in updates:
                     add(data, span)
                     if self.sequence - first >= most:
                         break

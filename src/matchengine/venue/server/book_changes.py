@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.venue.feeds.feed import Feed
-    from matchengine.venue.server.followers import Followers
+    from matchengine.venue.server.subscribers import Subscribers
 
 #: Levels or orders of one side that are read at once, without other work in between; it takes less than a millisecond.
 SMALL: Final = 4096
@@ -37,8 +37,8 @@ class Reading(NamedTuple, Generic[C]):
     checksum: int | None
 
 
-class _Told(NamedTuple, Generic[R]):
-    """The response behind a sequence, for all followers that have come that far."""
+class _Published(NamedTuple, Generic[R]):
+    """The response behind a sequence, for all subscribers that have come that far."""
 
     previous: int
     response: R
@@ -50,16 +50,17 @@ class BookChanges(ABC, Generic[C, S, R]):
     Each message is made when it is sent, because a large book has thousands of them.
     """
 
-    def __init__(self, node: RaftNode, followers: Followers) -> None:
+    def __init__(self, node: RaftNode, subscribers: Subscribers) -> None:
         self._node = node
-        self._followers = followers
-        self._told: WeakKeyDictionary[Feed, _Told[R]] = WeakKeyDictionary()
+        self._subscribers = subscribers
+        self._published: WeakKeyDictionary[Feed, _Published[R]] = WeakKeyDictionary()
 
     async def whole(self, instrument: Instrument) -> Iterable[R]:
         """The whole book."""
         engine = engine_of(self._node)
-        book = await self._followers.when_current(
-            self._followers.books, lambda: self._read(engine, instrument, self._best(engine, instrument.number, SMALL))
+        book = await self._subscribers.when_current(
+            self._subscribers.books,
+            lambda: self._read(engine, instrument, self._best(engine, instrument.number, SMALL)),
         )
         if self._size(book.content) >= SMALL:
             # On a thread, while no entry is applied.
@@ -70,22 +71,22 @@ class BookChanges(ABC, Generic[C, S, R]):
 
     async def since(self, sequence: int, feed: Feed, instrument: Instrument) -> Iterable[R]:
         """The next changes behind ``sequence``, or the whole book if they are not known or cost more."""
-        told = self._told.get(feed)
-        if told is not None and told.previous == sequence:
-            return (told.response,)
+        published = self._published.get(feed)
+        if published is not None and published.previous == sequence:
+            return (published.response,)
         engine = engine_of(self._node)
 
         def look() -> Reading[C] | None:
-            with self._followers.share.working():
+            with self._subscribers.share.working():
                 return self._change(engine, instrument, feed, sequence)
 
-        change = await self._followers.when_current(self._followers.books, look)
+        change = await self._subscribers.when_current(self._subscribers.books, look)
         if change is None:
             return await self.whole(instrument)
         responses = self._responses(instrument, sequence, change, whole=False)
         first = next(responses)
         if first.sequence > sequence and not first.more:
-            self._told[feed] = _Told(sequence, first)
+            self._published[feed] = _Published(sequence, first)
         return chain((first,), responses)
 
     def _read(self, engine: MatchingEngine, instrument: Instrument, content: C) -> Reading[C]:
@@ -98,7 +99,7 @@ class BookChanges(ABC, Generic[C, S, R]):
         is_first = True
         for part, following in pairwise(chain(self._slices(book.content), (None,))):
             assert part is not None
-            with self._followers.share.working():
+            with self._subscribers.share.working():
                 response = self._message(instrument, part, whole=whole)
             response.previous, response.sequence, response.exchange_time = previous, book.sequence, book.time
             response.whole, response.more = whole and is_first, following is not None

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from matchengine.venue.feeds.feed import Feed
     from matchengine.venue.feeds.history import History
     from matchengine.venue.feeds.positions import AccountPositions
-    from matchengine.venue.server.followers import Followers
+    from matchengine.venue.server.subscribers import Subscribers
 
 #: Reports in a page if the request does not say; and at most, which are about 2 MB.
 _USUAL: Final = 1000
@@ -30,9 +30,9 @@ _KEPT_S: Final = 10.0
 class Executions:
     """Reads pages, one at a time: to look through a full history takes most of a second."""
 
-    def __init__(self, node: RaftNode, followers: Followers, history: History) -> None:
+    def __init__(self, node: RaftNode, subscribers: Subscribers, history: History) -> None:
         self._node = node
-        self._followers = followers
+        self._subscribers = subscribers
         self._history = history
         self._translator = Translator(node)
         self._reading = asyncio.Lock()
@@ -43,9 +43,9 @@ class Executions:
     async def page(self, request: pb.ExecutionsRequest, index: int) -> pb.ExecutionsResponse:
         """The answer to a request at this node, which has applied the log up to ``index``."""
         require_at_most("limit", request.limit, MAX_REPORTS, "reports")
-        first, accounts = max(request.first, 1), self._followers.accounts
+        first, accounts = max(request.first, 1), self._subscribers.accounts
         async with self._reading:
-            now, positions_now = await self._followers.when_current(accounts, lambda: self._now(request.account))
+            now, positions_now = await self._subscribers.when_current(accounts, lambda: self._now(request.account))
             feed, positions = await self._reaching_back(now, positions_now, first)
             await paced(positions.move(feed, max(first - 1, feed.start)))
             found = await paced(read_page(feed, first, request.limit or _USUAL, only_trades=not request.all))
@@ -62,8 +62,8 @@ class Executions:
         )
 
     def _now(self, account: int) -> tuple[Feed, AccountPositions]:
-        feed = self._followers.accounts.detached(account)
-        return feed, self._followers.positions_now(feed)
+        feed = self._subscribers.accounts.detached(account)
+        return feed, self._subscribers.positions_now(feed)
 
     async def _reaching_back(
         self, now: Feed, positions_now: AccountPositions, first: int
@@ -74,7 +74,7 @@ class Executions:
         is_whole = feed.start < first or feed.position <= self._history.begin
         if positions.are_outdated or first > feed.sequence or not is_whole:
             feed, positions = now, positions_now
-            await paced(self._followers.accounts.reach_back(feed, first - 1))
+            await paced(self._subscribers.accounts.reach_back(feed, first - 1))
         return feed, positions
 
     def _keep(self, feed: Feed, positions: AccountPositions) -> None:

@@ -17,14 +17,14 @@ from matchengine.venue.feeds.trades import RecentTrades
 from matchengine.venue.server.account_reports import ReportSource
 from matchengine.venue.server.book_changes import BookChanges, R
 from matchengine.venue.server.executions import Executions
-from matchengine.venue.server.followers import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, Followers, rest
 from matchengine.venue.server.grants import require_account
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument, with_phase_changes
-from matchengine.venue.server.level_changes import LevelChanges
 from matchengine.venue.server.many_reports import ManyReportsStream
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.order_changes import OrderChanges
+from matchengine.venue.server.price_level_changes import PriceLevelChanges
+from matchengine.venue.server.subscribers import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, Subscribers, rest
 from matchengine.venue.server.trade_stream import TradeStream
 
 if TYPE_CHECKING:
@@ -45,12 +45,12 @@ class FeedsService(FeedsServicer):
     def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
         self._node = node
         self._exchange = exchange
-        self._followers = Followers(node, exchange)
-        self._levels = LevelChanges(node, self._followers)
-        self._orders = OrderChanges(node, self._followers)
+        self._subscribers = Subscribers(node, exchange)
+        self._levels = PriceLevelChanges(node, self._subscribers)
+        self._orders = OrderChanges(node, self._subscribers)
         self._trades = RecentTrades()
-        self._reports = ReportSource(node, self._followers)
-        self._executions = Executions(node, self._followers, exchange.history)
+        self._reports = ReportSource(node, self._subscribers)
+        self._executions = Executions(node, self._subscribers, exchange.history)
         self._statuses = InstrumentStatuses(node)
 
     @streaming
@@ -73,15 +73,15 @@ class FeedsService(FeedsServicer):
         longest_rest_s: float,
     ) -> None:
         instrument = await self._instrument(request.symbol, request.after if request.HasField("after") else None)
-        books = self._followers.books
-        async with self._followers.follow(books, instrument.number) as feed:
+        books = self._subscribers.books
+        async with self._subscribers.follow(books, instrument.number) as feed:
             if request.HasField("after"):
                 sequence = request.after
-                await self._followers.reach_back(books, feed, sequence)
+                await self._subscribers.reach_back(books, feed, sequence)
             else:
                 sequence = await self._send_all(await changes.whole(instrument), send)
             while not self._has_seen_all(instrument, sequence):
-                await self._followers.news(feed, sequence)
+                await self._subscribers.updates(feed, sequence)
                 previous = sequence
                 sequence = await self._send_all(await changes.since(sequence, feed, instrument), send)
                 await rest(feed, previous, sequence, longest_rest_s)
@@ -92,14 +92,14 @@ class FeedsService(FeedsServicer):
         after = request.after if request.HasField("after") else None
         instrument = await self._instrument(request.symbol, after)
         description = wire_instrument(engine_of(self._node), instrument) if request.packed else None
-        stream = TradeStream(self._followers, self._trades, instrument, description, send)
-        async with self._followers.follow(self._followers.books, instrument.number) as feed:
-            sequence = await self._start(self._followers.books, feed, after)
+        stream = TradeStream(self._subscribers, self._trades, instrument, description, send)
+        async with self._subscribers.follow(self._subscribers.books, instrument.number) as feed:
+            sequence = await self._start(self._subscribers.books, feed, after)
             await send(pb.TradesResponse(sequence=sequence))
             while not self._has_seen_all(instrument, sequence):
-                if not await self._followers.news(feed, sequence):
+                if not await self._subscribers.updates(feed, sequence):
                     await send(pb.TradesResponse(sequence=sequence))
-                previous, sequence = sequence, await stream.send_news(feed, sequence)
+                previous, sequence = sequence, await stream.send_updates(feed, sequence)
                 await rest(feed, previous, sequence, TRADES_S)
 
     @streaming
@@ -112,9 +112,9 @@ class FeedsService(FeedsServicer):
             if account.is_known:
                 await send(account.stand(pb.ReportsResponse()))
             while True:
-                await self._followers.news(account.feed, account.sequence)
+                await self._subscribers.updates(account.feed, account.sequence)
                 previous = account.sequence
-                async for response in account.news(pb.ReportsResponse, is_packed=request.packed):
+                async for response in account.updates(pb.ReportsResponse, is_packed=request.packed):
                     if response.HasField("packed"):
                         account.share.count_packed(sum(len(part.records) for part in response.packed.parts))
                     await send(response)
@@ -127,7 +127,7 @@ class FeedsService(FeedsServicer):
         """The reports of many accounts."""
         try:
             await self._require()
-            await ManyReportsStream(self._reports, self._followers, context).run()
+            await ManyReportsStream(self._reports, self._subscribers, context).run()
         except MatchEngineError as error:
             await abort(context, error)
         except DecodeError:
@@ -155,7 +155,7 @@ class FeedsService(FeedsServicer):
     ) -> None:
         """The status of an instrument, again after each change."""
         instrument = await self._instrument(request.symbol)
-        async with self._followers.counted():
+        async with self._subscribers.counted():
             status, mark = await self._statuses.now(instrument)
             after = request.after if request.HasField("after") else status.index
             while True:
@@ -171,7 +171,7 @@ class FeedsService(FeedsServicer):
         sequence = 0
         for response in responses:
             await send(response)
-            await self._followers.share.wait()
+            await self._subscribers.share.wait()
             sequence = response.sequence
         return sequence
 
@@ -196,7 +196,7 @@ class FeedsService(FeedsServicer):
         """The sequence from which a stream goes on: ``after``, or that of now."""
         if after is None:
             return feed.sequence
-        await self._followers.reach_back(feeds, feed, after)
+        await self._subscribers.reach_back(feeds, feed, after)
         return after
 
 

@@ -108,8 +108,8 @@ def wire_rules(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentR
     """All rules that are set, and the phase."""
     rules = pb.InstrumentRules(phase=cast("pb.Phase", engine.rule(instrument.number, Rule.PHASE)))
     # The seed would tell others how large an iceberg is.
-    told = (rule for rule in _RULES.fields if rule != Rule.REFRESH_SEED)
-    _RULES.fill(rules, {rule: engine.rule(instrument.number, rule) for rule in told}, instrument)
+    public = (rule for rule in _RULES.fields if rule != Rule.REFRESH_SEED)
+    _RULES.fill(rules, {rule: engine.rule(instrument.number, rule) for rule in public}, instrument)
     if steps := engine.price_steps(instrument.number):
         rules.price_steps = " ".join(
             f"{format_price(instrument, start)}:{format_price(instrument, step)}" for start, step in steps

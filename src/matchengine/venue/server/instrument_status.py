@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final, TypeAlias, cast
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.types import Phase, Rule
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.followers import QUIET_S
 from matchengine.venue.server.instrument_rules import wire_rules
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+from matchengine.venue.server.subscribers import QUIET_S
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -93,15 +93,15 @@ def with_phase_changes(
     symbol = status.instrument.symbol
     known_after = phases.known_after(symbol, status.index)
     # Clients of an instrument share a status, which may be older than the first one of this client.
-    told = pb.InstrumentStatusResponse(sequence=max(after, status.index))
-    told.MergeFrom(status)
+    first = pb.InstrumentStatusResponse(sequence=max(after, status.index))
+    first.MergeFrom(status)
     for index, time, phase in phases.between(symbol, max(after, known_after), status.index):
-        told.phase_changes.add(phase=cast("pb.Phase", phase), index=index, exchange_time=time)
+        first.phase_changes.add(phase=cast("pb.Phase", phase), index=index, exchange_time=time)
     if after < known_after:
         gap = pb.InstrumentStatusResponse(sequence=known_after, gap=True)
         gap.MergeFrom(status)
         yield gap
-    yield told
+    yield first
 
 
 def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instrument:

@@ -14,8 +14,8 @@ from matchengine.errors import ForbiddenError
 from matchengine.exchange.layout import REPORT
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports, ReportSource
-from matchengine.venue.server.followers import QUIET_S, UPDATES_PER_SLICE, Followers
 from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.server.subscribers import QUIET_S, UPDATES_PER_SLICE, Subscribers
 from matchengine.venue.server.work_share import WorkShare
 
 #: The client's next requests wait until the node has carried out these.
@@ -34,17 +34,17 @@ class ManyReportsStream:
     def __init__(
         self,
         source: ReportSource,
-        followers: Followers,
+        subscribers: Subscribers,
         context: grpc.aio.ServicerContext[pb.ManyReportsRequest, pb.ManyReportsResponse],
     ) -> None:
         self._source = source
-        self._followers = followers
+        self._subscribers = subscribers
         self._context = context
         self._requests = asyncio.Queue[pb.ManyReportsRequest](_REQUESTS)
         #: By the client's numbers, with what has to be done when each ends.
         self._accounts: dict[int, AccountReports] = {}
         self._endings: dict[int, AsyncExitStack] = {}
-        #: Numbers of accounts of which the client has heard nothing yet, and of those that may have news.
+        #: Numbers of accounts of which the client has heard nothing yet, and of those that may have updates.
         self._new = set[int]()
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
@@ -97,7 +97,7 @@ class ManyReportsStream:
         except ForbiddenError as error:
             self._refuse(number, request.trader, error)
             return
-        ending.enter_context(self._followers.told_of(account.feed, partial(self._wake, number)))
+        ending.enter_context(self._subscribers.listening_to(account.feed, partial(self._wake, number)))
         self._accounts[number], self._endings[number] = account, ending
         self._new.add(number)
         self._wake(number)
@@ -125,20 +125,20 @@ class ManyReportsStream:
     async def _write(self) -> None:
         while True:
             self._woken.clear()
-            await self._send_news()
+            await self._send_updates()
             try:
                 async with asyncio.timeout(QUIET_S):
                     await self._woken.wait()
             except TimeoutError:
                 accounts = list(self._accounts.values())
-                await self._followers.require_current((each.feed, each.sequence) for each in accounts)
+                await self._subscribers.require_current((each.feed, each.sequence) for each in accounts)
                 await self._context.write(pb.ManyReportsResponse())
 
-    async def _send_news(self) -> None:
+    async def _send_updates(self) -> None:
         changed, self._changed = self._changed, {}
         edition = engine_of(self._source.node).grants.edition
         if edition is not self._edition:
-            # An account without news may have been revoked.
+            # An account without updates may have been revoked.
             self._edition, changed = edition, dict.fromkeys(self._accounts)
         for number in changed:
             account = self._accounts.get(number)
@@ -162,15 +162,15 @@ class ManyReportsStream:
         if self._filled >= 1:
             await self._send()
         while account.feed.sequence > account.sequence:
-            await self._add_news(number, account)
+            await self._add_updates(number, account)
 
-    async def _add_news(self, number: int, account: AccountReports) -> None:
+    async def _add_updates(self, number: int, account: AccountReports) -> None:
         is_packed = account.takes_packed and account.feed.sequence - account.sequence >= _LEAST_PACKED
-        async for part in account.news(partial(self._new_part, number), is_packed=is_packed):
+        async for part in account.updates(partial(self._new_part, number), is_packed=is_packed):
             packed_bytes = sum([len(each.records) for each in part.packed.parts]) if is_packed else 0
             self._shares[account.share] += packed_bytes
             self._filled += len(part.reports) / UPDATES_PER_SLICE
-            self._filled += packed_bytes / REPORT.size / self._followers.packed_per_slice
+            self._filled += packed_bytes / REPORT.size / self._subscribers.packed_per_slice
             if self._filled >= 1:
                 await self._send()
 

@@ -12,7 +12,7 @@ from matchengine.exchange.types import Side, UpdateAction
 from matchengine.util.answers import pieces
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.book_changes import SMALL, BookChanges, Reading
-from matchengine.venue.server.followers import READ_BYTES, UPDATES_PER_SLICE
+from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from matchengine.venue.feeds.feed import Feed
 
 #: Trades that do not change an order in the book: those of an auction, whose two orders are REDUCED, and those with
-#: unseen orders.
+#: hidden orders.
 _OTHER_TRADES: Final = frozenset(map(int, (UpdateAction.CROSSED, UpdateAction.UNSEEN)))
 #: So many reports are never too many to be sent one by one.
 _FEW: Final = 10_000

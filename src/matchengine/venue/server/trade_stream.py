@@ -1,4 +1,4 @@
-"""The trades of an instrument as messages for one follower, packed or typed."""
+"""The trades of an instrument as messages for one subscriber, packed or typed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.followers import UPDATES_PER_SLICE, Followers
+from matchengine.venue.server.subscribers import UPDATES_PER_SLICE, Subscribers
 from matchengine.venue.typed_records import add_trades, trade_rows
 
 if TYPE_CHECKING:
@@ -28,22 +28,22 @@ class TradeStream:
 
     def __init__(
         self,
-        followers: Followers,
+        subscribers: Subscribers,
         recent: RecentTrades,
         instrument: Instrument,
         description: pb.Instrument | None,
         send: Callable[[pb.TradesResponse], Awaitable[None]],
     ) -> None:
-        self._followers = followers
+        self._subscribers = subscribers
         self._recent = recent
         self._instrument = instrument
         self._description = description
         self._send = send
-        self._share = followers.share if description is None else followers.trades_share
+        self._share = subscribers.share if description is None else subscribers.trades_share
         #: Packed trades that are not sent yet.
         self._found = bytearray()
 
-    async def send_news(self, feed: Feed, sequence: int) -> int:
+    async def send_updates(self, feed: Feed, sequence: int) -> int:
         """Send what comes after a sequence, or some of it, or that there is a gap; returns the new sequence."""
         if sequence < feed.start:
             # The feed may move on while this is sent, and the client must hear of that as well.
@@ -88,7 +88,7 @@ class TradeStream:
 
     @property
     def _slice_bytes(self) -> int:
-        return TRADE.size * (UPDATES_PER_SLICE if self._description is None else self._followers.packed_per_slice)
+        return TRADE.size * (UPDATES_PER_SLICE if self._description is None else self._subscribers.packed_per_slice)
 
     async def _send_slice(self, sequence: int, *, more: bool) -> None:
         """Send the next slice, or without ``more`` all the rest, and wait until there is time for another one."""

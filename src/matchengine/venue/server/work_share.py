@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-#: The part of a busy event loop's processor time that followers may take in the long run, and what they may take of the
+#: The part of a busy event loop's processor time that subscribers may take in the long run, and what they take of the
 #: time on the clock beside that, however little the loop has to do.
 SHARE: Final = 0.06
-#: The same for the reports of accounts that have one follower and few news at a time.  They cannot be more than the
+#: The same for the reports of accounts with one subscriber and few updates at a time.  They cannot be more than the
 #: orders of these accounts cause, and those who trade have to hear of their fills before they go on.
 TRADERS_SHARE: Final = 0.5
 #: The same for packed trades.  They have a share of their own, so that they do not wait behind books and reports.
@@ -34,19 +34,19 @@ _SCHEDULED: Final = "/proc/thread-self/schedstat"
 
 
 class WorkShare:
-    """Lets followers of a busy node wait once their messages have taken more than their ``share`` of its time.
+    """Lets subscribers of a busy node wait once their messages have taken more than their ``share`` of its time.
 
     Those who wait fall behind.  They then get fewer and larger changes, or are told of a gap.
 
     All is measured in processor time: where nodes and clients share a machine, a node gets only a part of the time, and
-    what followers take of the rest would be missing from the others.
+    what subscribers take of the rest would be missing from the others.
     """
 
     def __init__(self, share: float = SHARE) -> None:
         self._share = share
-        #: What followers had earned when their work so far would have been within their share.
+        #: What subscribers had earned when their work so far would have been within their share.
         self._spent_s = 0.0
-        #: One follower after the other, so that each gets a message in its turn.
+        #: One subscriber after the other, so that each gets a message in its turn.
         self._turns = asyncio.Lock()
         self._is_busy = True
         #: At the last look: the time, how long the event loop had run, and how long it had waited for a processor.
@@ -76,14 +76,14 @@ class WorkShare:
 
     @property
     def is_used_up(self) -> bool:
-        """Whether followers have to wait now."""
+        """Whether subscribers have to wait now."""
         return self._is_busy and self._owed_s() > 0
 
     def _owed_s(self) -> float:
         return self._spent_s - self._earned_s()
 
     def _earned_s(self) -> float:
-        """How long followers may have worked so far, on this thread."""
+        """How long subscribers may have worked so far, on this thread."""
         return self._share * time.thread_time() + LEAST_SHARE * time.monotonic()
 
     def _has_much_to_do(self) -> bool:

@@ -21,29 +21,29 @@ if TYPE_CHECKING:
     from matchengine.venue.feeds.feed import Feed
 
 
-#: Without news, each follower is told so after this time, in seconds.
+#: Without updates, each subscriber gets a heartbeat after this time, in seconds.
 QUIET_S: Final = 4.0
 #: What a stream reads of a feed at a time, so that a slow client keeps little of it in memory.
 READ_BYTES: Final = 256 * 1024
 #: Book updates or reports in one message; making it takes a millisecond.
 UPDATES_PER_SLICE: Final = 256
-#: Packed records in one message, and in those of all followers together: a client that hangs keeps one in memory.
+#: Packed records in one message, and in those of all subscribers together: a client that hangs keeps one in memory.
 _PACKED_PER_SLICE: Final = 2048
 _PACKED_FOR_ALL: Final = 65_536
-#: An account that has more news than this at a time has a program that sends thousands of orders together, and does not
+#: An account with more updates than this at a time has a program that sends thousands of orders together, and does not
 #: wait for their reports.
 _MOST_TO_TRADE: Final = 512
-#: News are gathered for so long, in seconds.
+#: Updates are gathered for so long, in seconds.
 _PAUSE_S: Final = 0.002
-#: The same while followers have to wait anyway: reading many batches at a time costs less.
+#: The same while subscribers have to wait anyway: reading many batches at a time costs less.
 _BUSY_PAUSE_S: Final = 0.05
-#: The pause is longer for many followers: this is about twice as long as sending a message takes.
+#: The pause is longer for many subscribers: this is about twice as long as sending a message takes.
 _MESSAGE_S: Final = 0.0001
 
 T = TypeVar("T")
 
 
-class Followers:
+class Subscribers:
     """The streams that follow books and accounts of ``exchange``, on the node's event loop."""
 
     def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
@@ -58,16 +58,16 @@ class Followers:
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
-        #: Set when a follower begins to wait for news.
+        #: Set when a subscriber begins to wait for updates.
         self._wanted = asyncio.Event()
         self._reading = asyncio.Lock()
         #: Held while earlier positions are found: each step of that takes milliseconds.
         self._going_back = asyncio.Lock()
-        #: Who waits for news of each feed, in the order of arrival.
-        self._news: dict[Feed, dict[asyncio.Future[None], None]] = {}
-        #: Those who follow many accounts; see :meth:`told_of`.
+        #: Who waits for updates of each feed, in the order of arrival.
+        self._updates: dict[Feed, dict[asyncio.Future[None], None]] = {}
+        #: Those who follow many accounts; see :meth:`listening_to`.
         self._listeners: dict[Feed, set[Callable[[], bool]]] = {}
-        #: What is done for a single follower counts here, or in one of the others: see :meth:`share_of`.
+        #: What is done for a single subscriber counts here, or in one of the others: see :meth:`share_of`.
         self.share = WorkShare()
         self.trades_share = WorkShare(TRADES_SHARE)
         self._traders_share = WorkShare(TRADERS_SHARE)
@@ -103,7 +103,7 @@ class Followers:
 
     @asynccontextmanager
     async def follow(self, feeds: Feeds, number: int) -> AsyncIterator[Feed]:
-        """The feed of an instrument or account, as it is now; BusyError if there are too many followers."""
+        """The feed of an instrument or account, as it is now; BusyError if there are too many subscribers."""
         async with self.counted():
             self._start()
             feed = await self.when_current(feeds, lambda: feeds.follow(number))
@@ -111,8 +111,8 @@ class Followers:
                 yield feed
             finally:
                 feeds.leave(feed)
-                if not feed.followers:
-                    self._news.pop(feed, None)
+                if not feed.subscribers:
+                    self._updates.pop(feed, None)
 
     async def when_current(self, feeds: Feeds, look: Callable[[], T]) -> T:
         """The result of ``look()``, at a moment when the feeds are where the engine is."""
@@ -139,8 +139,8 @@ class Followers:
         """The same where the feed ends; only when it is where the engine is."""
         return AccountPositions(self._engine, self._bookings, feed)
 
-    async def news(self, feed: Feed, sequence: int) -> bool:
-        """Wait until the feed is beyond ``sequence``; False after a time without news, and when a listing has changed.
+    async def updates(self, feed: Feed, sequence: int) -> bool:
+        """Wait until the feed is beyond ``sequence``; False after QUIET_S without updates, or if a listing changes.
 
         Raises an error if the node has lost the cluster or is far behind, so that the client goes to another one.
         """
@@ -152,13 +152,13 @@ class Followers:
             async with asyncio.timeout(QUIET_S):
                 while feed.sequence <= sequence and self._engine.listings == listings:
                     self._wanted.set()
-                    await self._next_news(feed)
+                    await self._next_updates(feed)
         except TimeoutError:
             await self.require_current([(feed, sequence)])
         return feed.sequence > sequence
 
-    async def _next_news(self, feed: Feed) -> None:
-        waiting, woken = self._news.setdefault(feed, {}), asyncio.get_running_loop().create_future()
+    async def _next_updates(self, feed: Feed) -> None:
+        waiting, woken = self._updates.setdefault(feed, {}), asyncio.get_running_loop().create_future()
         waiting[woken] = None
         try:
             await woken
@@ -166,17 +166,17 @@ class Followers:
             del waiting[woken]
 
     def _wake(self, feed: Feed) -> int:
-        """Let the followers of a feed go on, each in its turn; returns their number, or 0 if none waits."""
-        waiting = self._news.pop(feed, None)
+        """Let the subscribers of a feed go on, each in its turn; returns their number, or 0 if none waits."""
+        waiting = self._updates.pop(feed, None)
         if not waiting:
             return 0
         self._node.turns.give(feed, waiting)
-        return feed.followers
+        return feed.subscribers
 
     async def require_current(self, reached: Iterable[tuple[Feed, int]]) -> None:
         """Raise an error if the node has lost the cluster, or is behind a sequence that a client has reached.
 
-        All feeds are compared after one read: news waits meanwhile.
+        All feeds are compared after one read: updates wait meanwhile.
         """
         await self._node.read_index()
         for feed, sequence in reached:
@@ -185,8 +185,8 @@ class Followers:
                 raise BusyError(text)
 
     @contextmanager
-    def told_of(self, feed: Feed, listener: Callable[[], bool]) -> Iterator[None]:
-        """Call ``listener()`` whenever there is news of a feed; it returns whether that causes one more message."""
+    def listening_to(self, feed: Feed, listener: Callable[[], bool]) -> Iterator[None]:
+        """Call ``listener()`` whenever there are updates of a feed; it returns whether that causes one more message."""
         listeners = self._listeners.setdefault(feed, set())
         listeners.add(listener)
         self._wanted.set()
@@ -203,8 +203,8 @@ class Followers:
         return max(UPDATES_PER_SLICE, min(_PACKED_PER_SLICE, _PACKED_FOR_ALL // max(self._count, 1)))
 
     def share_of(self, account: Feed, sequence: int) -> WorkShare:
-        """Where the work for a follower of an account counts, which has heard everything up to a sequence."""
-        is_trading = account.followers == 1 and account.sequence - sequence <= _MOST_TO_TRADE
+        """Where the work for a subscriber of an account counts, which has heard everything up to a sequence."""
+        is_trading = account.subscribers == 1 and account.sequence - sequence <= _MOST_TO_TRADE
         return self._traders_share if is_trading else self.share
 
     # --- reading ---------------------------------------------------------------------------
@@ -214,56 +214,56 @@ class Followers:
             self._is_running = True
             loop = asyncio.get_running_loop()
 
-            def told() -> None:
+            def wake() -> None:
                 if not self._is_woken:
                     self._is_woken = True
                     loop.call_soon_threadsafe(self._woken.set)
 
-            self._history.on_news = told
+            self._history.on_updates = wake
             self._node.run_until_stopped(self._read())
 
     async def _read(self) -> None:
         listings = self._engine.listings
         while True:
             await self._woken.wait()
-            # In this order, because a restore ends on another thread: its news wakes this task again.
+            # In this order, because a restore ends on another thread: its updates wake this task again.
             self._is_woken = False
             self._woken.clear()
-            told = 0
+            published = 0
             for feeds in (self.books, self.accounts):
                 async with self._reading:
                     await paced(feeds.catch_up())
                 for feed in feeds.changed:
-                    told += self._wake(feed)
-                    told += sum(listener() for listener in self._listeners.get(feed, ()))
+                    published += self._wake(feed)
+                    published += sum(listener() for listener in self._listeners.get(feed, ()))
                 feeds.changed.clear()
             if self._engine.listings != listings:
                 listings = self._engine.listings
-                for feed in tuple(self._news):
+                for feed in tuple(self._updates):
                     self._wake(feed)
-            await asyncio.sleep(max(_BUSY_PAUSE_S if self._all_wait() else _PAUSE_S, told * _MESSAGE_S))
+            await asyncio.sleep(max(_BUSY_PAUSE_S if self._all_wait() else _PAUSE_S, published * _MESSAGE_S))
             await self._until_wanted()
 
     async def _until_wanted(self) -> None:
-        """While all followers rest or hang, read only often enough to be ahead of what the history forgets."""
-        if not (self._news or self._listeners):
+        """While all subscribers rest or hang, read only often enough to be ahead of what the history forgets."""
+        if not (self._updates or self._listeners):
             self._wanted.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(_BUSY_PAUSE_S):
                     await self._wanted.wait()
 
     def _all_wait(self) -> bool:
-        """Whether there is no time for any of the followers now."""
+        """Whether there is no time for any of the subscribers now."""
         shares = ((self.books, self.share), (self.accounts, self._traders_share))
-        return all(share.is_used_up for feeds, share in shares if feeds.has_followers)
+        return all(share.is_used_up for feeds, share in shares if feeds.has_subscribers)
 
 
 # --- rests ---------------------------------------------------------------------------------
-# Lets the news of a busy feed gather, because a message costs node and client as much as hundreds of its records.
+# Lets the updates of a busy feed gather, because a message costs node and client as much as hundreds of its records.
 
-#: After fewer news than this, the next ones go out at once.
+#: After fewer updates than this, the next ones go out at once.
 _FEW: Final = 512
-#: The rest for each report that was told.  From 100,000 reports a second on, rests grow to the longest.
+#: The rest for each report that was published.  From 100,000 reports a second on, rests grow to the longest.
 _REPORT_S: Final = 0.00001
 #: The longest rests.  An account waits for its reports, and a busy book is sent as a whole after each rest.
 REPORTS_S: Final = 0.05
@@ -273,10 +273,10 @@ ORDERS_S: Final = 0.5
 
 
 async def rest(feed: Feed, previous: int, sequence: int, longest_s: float) -> None:
-    """Wait after a follower has come from ``previous`` to ``sequence``.
+    """Wait after a subscriber has come from ``previous`` to ``sequence``.
 
     It does not wait if as much again is there for it, or if the feed has no room for that much.
     """
-    told = sequence - previous
-    if told > _FEW and feed.sequence - sequence < told and feed.start <= previous:
-        await asyncio.sleep(min(told * _REPORT_S, longest_s))
+    published = sequence - previous
+    if published > _FEW and feed.sequence - sequence < published and feed.start <= previous:
+        await asyncio.sleep(min(published * _REPORT_S, longest_s))

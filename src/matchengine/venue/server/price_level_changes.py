@@ -29,7 +29,7 @@ _LEVELS_PER_SLICE: Final = 1000
 BothSides: TypeAlias = tuple[list[Level], list[Level]]
 
 
-class LevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
+class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
     """See :class:`BookChanges`."""
 
     def _best(self, engine: MatchingEngine, number: int, most: int) -> BothSides:
