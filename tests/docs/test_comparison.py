@@ -1,4 +1,4 @@
-"""The tests behind the table of features in the README exist."""
+"""The tests behind the table of features exist."""
 
 import re
 from pathlib import Path
@@ -22,7 +22,7 @@ def exists(test):
 
 
 def test_each_feature_of_ours_has_a_test():
-    ours = [feature for feature, cell, *_ in rows("README.md", "## What it trades") if cell == "●"]
+    ours = [feature for feature, cell, *_ in rows("docs/comparison.md", "## Features") if cell == "●"]
     tests = dict(rows("docs/comparison.md", "## Our tests"))
     assert list(tests) == ours
     assert [test for cell in tests.values() for test in cell.split("; ") if not exists(test)] == []
