@@ -32,12 +32,12 @@ PUBLIC = {
 }
 #: Classes that public functions take or return, and modules that the documents name.
 ALSO_PUBLIC = {
-    "matchengine.venue.client.exchange:ExchangeClient",
-    "matchengine.venue.client.exchange:ExchangeReader",
-    "matchengine.venue.client.feed_batches:ReportBatch",
-    "matchengine.venue.client.feed_batches:TradeBatch",
-    "matchengine.venue.client.live_books:LiveBook",
-    "matchengine.venue.client.live_books:LiveQueues",
+    "matchengine.client.exchange:ExchangeClient",
+    "matchengine.client.exchange:ExchangeReader",
+    "matchengine.client.feed_batches:ReportBatch",
+    "matchengine.client.feed_batches:TradeBatch",
+    "matchengine.client.live_books:LiveBook",
+    "matchengine.client.live_books:LiveQueues",
     "matchengine.testing.linearizability",
 }
 GENERATED = ("matchengine.v1", "matchengine.wire")
@@ -164,7 +164,7 @@ def grpc_names():
 
 def routes():
     """Those of the web gateway, and the methods of its WebSocket for requests."""
-    if application := find("matchengine.gateways.web.application"):
+    if application := find("matchengine.web.application"):
         for route in application.make_application(mock.Mock()).routes:
             yield route.path, sorted(getattr(route, "methods", ["WebSocket"]))
-        yield "/ws-api/v3", [operation.name for operation in find("matchengine.gateways.web.operations:OPERATIONS")]
+        yield "/ws-api/v3", [operation.name for operation in find("matchengine.web.operations:OPERATIONS")]

@@ -181,7 +181,7 @@ def slow_answers(exchange):
         # Only the outer keys: what is counted depends on the seed.
         yield line, list(json.loads(exchange.start(f"{line} --json", stdout=subprocess.PIPE).stdout.read()))
     # A run takes namespaces, and a minute.
-    report = find("matchengine.tools.chaos.report:ChaosReport") or find("matchengine.tools.chaos.report:Report")
+    report = find("matchengine.chaos.report:ChaosReport") or find("matchengine.chaos.report:Report")
     yield "chaos", fields(msgspec.inspect.type_info(report))
 
 

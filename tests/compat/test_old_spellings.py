@@ -53,18 +53,23 @@ def test_a_moved_name_is_the_object_of_its_successor(old, new):
 
 def test_a_moved_module_can_be_imported_in_every_way():
     with deprecated("use matchengine.HASHICORP"):
-        assert (
-            execute("import matchengine.replication.raft.config\nx = matchengine.replication.raft.config.HASHICORP")[
-                "x"
-            ].name
-            == "hashicorp"
-        )
+        assert execute("import matchengine.raft.config\nx = matchengine.raft.config.HASHICORP")["x"].name == "hashicorp"
     with deprecated("use matchengine.FAST"):
-        assert execute("from matchengine.replication.raft import config\nx = config.FAST")["x"] is matchengine.FAST
-    with deprecated("matchengine.replication.raft.config."):
-        assert execute("from matchengine.replication.raft.config import *")["Timing"] is matchengine.Timing
+        assert execute("from matchengine.raft import config\nx = config.FAST")["x"] is matchengine.FAST
+    with deprecated("matchengine.raft.config."):
+        assert execute("from matchengine.raft.config import *")["Timing"] is matchengine.Timing
     with deprecated("use matchengine.SnapshotPolicy"):
         assert pickle.loads(b"cmatchengine.node.policy\nSnapshotPolicy\n.") is matchengine.SnapshotPolicy
+
+
+def test_a_package_takes_its_modules_along():
+    with deprecated("use matchengine.replication.raft.ready.SoftState"):
+        assert execute("from matchengine.raft.ready import SoftState")["SoftState"] is SoftState
+
+
+def test_an_old_module_does_not_hide_the_function_of_its_name():
+    execute("import matchengine.service.retriable")
+    assert callable(execute("from matchengine.service import retriable")["retriable"])
 
 
 def test_a_whole_package_can_move(monkeypatch):
@@ -79,9 +84,9 @@ def test_a_whole_package_can_move(monkeypatch):
 @pytest.mark.parametrize(
     "line",
     [
-        "import matchengine.replication.raft.configs",
-        "import matchengine.replication.node.nothing",
-        "from matchengine.replication.raft.config import NOTHING",
+        "import matchengine.raft.configs",
+        "import matchengine.node.nothing",
+        "from matchengine.raft.config import NOTHING",
         "from matchengine.client import Nothing",
     ],
 )
@@ -91,7 +96,8 @@ def test_what_never_was_cannot_be_imported(line):
 
 
 def test_no_document_has_an_old_spelling():
-    spellings = [re.escape(old.replace(":", ".")) + r"\b(?!\.\w)" for old in compat.MOVED]
+    moved = compat.MOVED.keys() - {"matchengine.client", "matchengine.service"}  # these have lost submodules only
+    spellings = [re.escape(old.replace(":", ".")) + r"\b(?!\.\w)" for old in moved]
     spellings += [rf"--{flag}\b|\b{flag}=" for flags in compat.FLAGS.values() for flag in flags]
     spellings += [rf"\bNode\.{name}\b" for name in vars(compat.OldNodeMembers) if name[0] != "_"]
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*.py")]

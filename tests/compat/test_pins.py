@@ -15,12 +15,12 @@ from matchengine.cli.main import app
 RELEASES = sorted(PINS.glob("*.tsv"))
 ACCEPTED = {
     # It is taken among the terms; test_old_spellings.py sends such an order.
-    "2d6f9aa: matchengine.venue.client.exchange:ExchangeClient.new_order has lost ioc",
-    "2d6f9aa: matchengine.venue.client.exchange:ExchangeClient.new_order has lost ioc=False",
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc",
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc=False",
     # The next release has promised other defaults.  The old values can be given.
     "2d6f9aa: matchengine:Client has lost window=32",
     "2d6f9aa: matchengine.client:Client has lost window=32",
-    "2d6f9aa: matchengine.venue.client.exchange:ExchangeClient has lost window=32",
+    "2d6f9aa: matchengine.client.exchange:ExchangeClient has lost window=32",
     "2d6f9aa: matchengine replay has lost --window=32",
     "2d6f9aa: matchengine.testing.simulator:Plan has lost nodes=3",
     "2d6f9aa: matchengine simulate has lost --nodes=3",

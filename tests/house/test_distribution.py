@@ -48,7 +48,7 @@ def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     with zipfile.ZipFile(wheel) as packed:
         inside = set(packed.namelist())
     assert inside >= {str(path.relative_to(ROOT / "src")) for path in (ROOT / "src" / "matchengine").rglob("*.py")}
-    page = (path for path in (ROOT / "src" / "matchengine" / "web" / "page").rglob("*") if path.is_file())
+    page = (path for path in (ROOT / "src" / "matchengine" / "gateways" / "web" / "page").rglob("*") if path.is_file())
     assert inside >= {str(path.relative_to(ROOT / "src")) for path in page}
     assert not any(name.endswith(".so") for name in inside)
 
