@@ -125,7 +125,7 @@ class MachineError(MatchEngineError):
 
 
 class NewerVersionError(MatchEngineError):
-    """A committed command or a snapshot needs a newer program than this one: the node stops.
+    """A committed command or a snapshot needs a newer version than this one: the node stops.
 
     Guessing would make this replica differ from the others; stopping loses nothing.
     """

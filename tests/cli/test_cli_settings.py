@@ -11,7 +11,7 @@ import pytest
 from matchengine.cli.main import main
 from matchengine.cli.node import reload_settings
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.backends.hashicorp.raft_process import PROGRAM_VARIABLE, find_program
+from matchengine.replication.backends.hashicorp.raft_process import BINARY_VARIABLE, find_binary
 from matchengine.replication.config import NodeConfig
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -132,9 +132,9 @@ def test_a_file_from_windows_with_paths_in_the_home_directory(tmp_path, monkeypa
 
 def test_variables_have_paths_in_the_home_directory(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv(PROGRAM_VARIABLE, "~/engine")
+    monkeypatch.setenv(BINARY_VARIABLE, "~/engine")
     (tmp_path / "engine").touch(0o700)
-    assert find_program() == tmp_path / "engine"
+    assert find_binary() == tmp_path / "engine"
     with pytest.raises(ValueError, match=f"{tmp_path}/certs"):
         TlsDirectory("~/certs")
 

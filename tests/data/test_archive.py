@@ -66,9 +66,9 @@ def trades(first, last):
     )
 
 
-def archive(fs, feed, most_rows=25, tell=lambda _: None):
+def archive(fs, feed, most_rows=25, on_progress=lambda _: None):
     files = ArchiveFiles(fs, DIRECTORY, feed.row_id, most_rows)
-    asyncio.run(Archiver(feed, files, 0, tell).run(once=True))
+    asyncio.run(Archiver(feed, files, 0, on_progress).run(once=True))
 
 
 def found(fs):
@@ -109,7 +109,9 @@ def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
 
         fs.fault = crash
         try:
-            archive(fs, RecordedFeed(step), tell=lambda progress, told=told: told.append(told[-1] + progress.rows))
+            archive(
+                fs, RecordedFeed(step), on_progress=lambda progress, told=told: told.append(told[-1] + progress.rows)
+            )
         except PowerLoss:
             fs.fault = lambda _operation, _path: None
         else:
@@ -261,7 +263,7 @@ def test_an_archive_of_a_newer_format_is_refused_and_left_alone(tmp_path):
     path = archive_with(tmp_path, '{"format":2,"sequence":"of another type"}')
     unfinished = path.with_name(f".{path.name}")
     unfinished.touch()
-    with pytest.raises(DataDirError, match=r"001\.parquet: format version 2, but this program reads archives up to 1"):
+    with pytest.raises(DataDirError, match=r"001\.parquet: format version 2, but this version reads archives up to 1"):
         ArchiveFiles(OsFileSystem(), tmp_path, "trade_id")
     assert unfinished.exists()
 

@@ -1,4 +1,4 @@
-"""A cluster of an older program is upgraded node by node under load, and then to the newest feature level.
+"""A cluster of an older version is upgraded node by node under load, and then to the newest feature level.
 
 What a later change puts behind a level gets an entry in FEATURES: it must be away before the level is raised, and there
 afterwards.
@@ -343,7 +343,7 @@ async def features_there(cluster):
 
 
 async def founded(cluster):
-    """Start the older program; returns a client of its exchange."""
+    """Start the older version; returns a client of its exchange."""
     await cluster.start()
     client = ExchangeClient(cluster.addresses)
     await client.open()
@@ -379,7 +379,7 @@ async def mixed(cluster, trader, new_node, before):
 
 
 async def upgraded(cluster, trader, before, *, leader_first):
-    """Move every node to the newer program."""
+    """Move every node to the newer version."""
     for moved in range(len(cluster.nodes)):
         leader = await cluster.leader()
         waiting = [node for node in cluster.nodes if node.program != NEW]
@@ -404,10 +404,10 @@ async def raised(cluster, trader, before):
 
 
 async def journey(cluster, trader, before, *, leader_first):
-    """From the older program, with a snapshot and a log behind it, to the newest level of the newer one."""
+    """From the older version, with a snapshot and a log behind it, to the newest level of the newer one."""
     await trader.progress()
     for node in cluster.nodes:
-        with contextlib.suppress(RefusedError):  # the older program, when its policy has just taken one
+        with contextlib.suppress(RefusedError):  # the older version, when its policy has just taken one
             await cluster.admin.snapshot(node.address)
     await trader.progress()
     await upgraded(cluster, trader, before, leader_first=leader_first)
@@ -416,9 +416,9 @@ async def journey(cluster, trader, before, *, leader_first):
 
 
 async def shut_out(cluster, old_program, before):
-    """The older program is not added, and stops where it could not be asked: as a new member, and on its directory."""
+    """The older version is not added, and stops where it could not be asked: as a new member, and on its directory."""
     # Programs from before feature levels know envelopes of version 1 only.
-    last_words = f"this program executes up to {before}" if before != Levels() else "version 2"
+    last_words = f"this version executes up to {before}" if before != Levels() else "version 2"
     leader = await cluster.leader()
     addresses = free_addresses(2)
     asked = VersionedNode("asked", addresses[0], cluster.directory, old_program)

@@ -185,7 +185,7 @@ async def _grants(addresses: str, tls: str, trader: str) -> pb.GrantsResponse:
 
 
 def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitable[None]]) -> None:
-    """Change grants, and tell if they do not hold on every route of this cluster."""
+    """Change grants, and warn if they do not hold on every route of this cluster."""
 
     async def send() -> int:
         async with ExchangeClient(addresses, tls=tls, name="access") as client:
@@ -203,7 +203,7 @@ def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitab
 
 
 def _name_keys_without_trader(path: Path, revoked: Sequence[AccountRange]) -> None:
-    """Tell which keys go on trading for revoked accounts: the trader may be the one who has them."""
+    """Warn of the keys that go on trading for revoked accounts: the trader may be the one who has them."""
     try:
         found = read_keys(path)
     except (OSError, RefusedError) as error:

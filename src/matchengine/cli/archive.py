@@ -69,14 +69,14 @@ def archive(
     settings = ArchiveSettings(Path(expand_home(dir)), symbols, [*map(_number, account)], books, every, once)
     is_complete = True
 
-    def tell(progress: ArchiveProgress) -> None:
+    def on_progress(progress: ArchiveProgress) -> None:
         nonlocal is_complete
         is_complete = is_complete and not progress.missing
         _print(progress, json=json)
 
     async def work() -> None:
         with contextlib.suppress(asyncio.CancelledError):  # Ctrl-C and SIGTERM are the way to end it
-            await run_archive(addresses, settings, tell, tls)
+            await run_archive(addresses, settings, on_progress, tls)
 
     run(work())
     return Exit.OK if is_complete else Exit.FAILED

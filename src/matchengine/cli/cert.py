@@ -143,7 +143,7 @@ def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
     )
     if not directories:
         raise RefusedError(f"{directory} has no certificate")
-    found = [_look(each) for each in sorted(directories)]
+    found = [_inspect(each) for each in sorted(directories)]
     if json:
         for each in found:
             print(json_line(each))
@@ -155,7 +155,7 @@ def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
     return Exit.FAILED if any(each.problem for each in found) else Exit.OK
 
 
-def _look(directory: Path) -> _Shown:
+def _inspect(directory: Path) -> _Shown:
     try:
         found = read_credentials(directory)
     except ValueError as error:

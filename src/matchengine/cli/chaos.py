@@ -99,7 +99,7 @@ def chaos(
 def run_and_print(options: Options, *, json: bool) -> int:
     """Run inside the sandbox; returns the exit code."""
     complain(f"chaos: seed {options.seed}")
-    report = run(run_chaos(options, _tell))
+    report = run(run_chaos(options, _print_progress))
     print(json_line(report) if json else report.text(), flush=True)
     return Exit.OK if report.good else Exit.FAILED
 
@@ -115,5 +115,5 @@ def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> 
     return [*command, "--json"] if json else command
 
 
-def _tell(text: str) -> None:
+def _print_progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)

@@ -41,7 +41,7 @@ def add(
     symbol
         Its name: up to 32 printable ASCII characters.
     tick
-        The smallest price step; its number of decimals is that of all prices.
+        The tick size; its number of decimals is that of all prices.
     lot
         The smallest quantity step; its number of decimals is that of all quantities.
 
@@ -74,7 +74,7 @@ def change(
     symbol
         The instrument.
     tick
-        The new price step. The default is to leave it.
+        The new tick size. The default is to leave it.
     lot
         The new quantity step. The default is to leave it.
 

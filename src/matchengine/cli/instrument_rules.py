@@ -116,7 +116,7 @@ def set_(
     positions
         Book every fill in the positions of both accounts.
     maker_fee
-        What the older order of a booked trade costs, in millionths of the amount.
+        What the older order of a booked trade costs, in millionths of the notional.
     taker_fee
         What the newer order costs.
     pro_rata

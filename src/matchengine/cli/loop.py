@@ -41,7 +41,7 @@ class _FirstLine(logging.Handler):
 
 
 def _show_waiting() -> None:
-    """Tell on stderr that the command waits for its cluster, unless it has a log of its own."""
+    """Say on stderr that the command waits for its cluster, unless it has a log of its own."""
     if not logging.getLogger().handlers:
         _WAITING.setLevel(logging.INFO)
         _WAITING.handlers = [_FirstLine()]

@@ -88,8 +88,8 @@ def open_order_line(order: pb.OrderResponse) -> str:
     """An order that is open, or has just ended, in one line."""
     head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
     what = f"{_SIDES[order.side]}{order.symbol} @ {_price_and_terms(order)}"
-    amounts = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
-    return f"{head}  {what}  {amounts if order.found else f'closed, {amounts}  {ending(order)}'}"
+    figures = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
+    return f"{head}  {what}  {figures if order.found else f'closed, {figures}  {ending(order)}'}"
 
 
 def ending(order: pb.OrderResponse) -> str:

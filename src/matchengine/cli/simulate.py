@@ -124,12 +124,12 @@ def _explain(result: Result) -> None:
 
 
 def _run_many(plan: Plan, seconds: float, workers: int, *, json: bool) -> int:
-    told = time.monotonic()
+    reported_at = time.monotonic()
 
     def progress(found: Campaign) -> None:
-        nonlocal told
-        if time.monotonic() - told >= _PROGRESS_S and not json:
-            told = time.monotonic()
+        nonlocal reported_at
+        if time.monotonic() - reported_at >= _PROGRESS_S and not json:
+            reported_at = time.monotonic()
             failed = ", ".join(str(result.plan.seed) for result in found.failures)
             print(f"{found.seeds} seeds, failed: {failed or 'none'}", file=sys.stderr, flush=True)
 

@@ -13,7 +13,7 @@ import grpc
 
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.errors import ClusterError, EngineError, MatchEngineError
-from matchengine.replication.backends.hashicorp.raft_process import find_program
+from matchengine.replication.backends.hashicorp.raft_process import find_binary
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
@@ -50,10 +50,10 @@ def engine_of(engine: ClusterEngine, number: int) -> BackendName:
 
 
 def require_engine(engine: ClusterEngine) -> None:
-    """Raise ClusterError if ``engine`` needs HashiCorp Raft and its program is missing."""
+    """Raise ClusterError if ``engine`` needs HashiCorp Raft and its binary is missing."""
     if engine != ClusterEngine.MATCHENGINE:
         try:
-            find_program()
+            find_binary()
         except EngineError as error:
             raise ClusterError(str(error)) from error
 

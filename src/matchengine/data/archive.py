@@ -63,7 +63,7 @@ class ArchivedFeed(ABC):
 
     @abstractmethod
     async def end(self) -> int | None:
-        """The sequence now; None if the instrument was delisted, and nodes tell only what is left of its feed."""
+        """The sequence now; None if the instrument was delisted, and nodes publish only what is left of its feed."""
 
     @abstractmethod
     def follow(self, after: int) -> AsyncGenerator[FeedRows]:
@@ -116,7 +116,7 @@ class ArchivedReports(ArchivedFeed):
 
 
 class ArchivedBooks(ArchivedFeed):
-    """Each change of an instrument's orders, as long as the nodes tell them; otherwise the whole book again."""
+    """Each change of an instrument's orders, as long as the nodes publish them; otherwise the whole book again."""
 
     kind = "books"
     row_id = "sequence"
@@ -161,19 +161,21 @@ class ArchiveProgress(msgspec.Struct, frozen=True):
 
 
 class Archiver:
-    """Writes one feed into its files.  ``tell`` hears of every write; ``every_s`` is the time between two.
+    """Writes one feed into its files.
+
+    ``on_progress`` is called after every write; ``every_s`` is the time between two.
 
     Files are written on the event loop, because only other feeds wait for it.  On a thread, a write could go on after
     a cancellation.
     """
 
     def __init__(
-        self, feed: ArchivedFeed, files: ArchiveFiles, every_s: float, tell: Callable[[ArchiveProgress], None]
+        self, feed: ArchivedFeed, files: ArchiveFiles, every_s: float, on_progress: Callable[[ArchiveProgress], None]
     ) -> None:
         self._feed = feed
         self._files = files
         self._every_s = every_s
-        self._tell = tell
+        self._on_progress = on_progress
         self._waiting: list[FeedRows] = []
         self._rows = 0
 
@@ -213,7 +215,7 @@ class Archiver:
             self._write()
             missing = piece.sequence - self._files.span.sequence
             if self._files.path is not None:  # a new archive begins where the nodes do
-                self._tell(ArchiveProgress(self._feed.kind, self._feed.name, 0, piece.sequence, missing=missing))
+                self._on_progress(ArchiveProgress(self._feed.kind, self._feed.name, 0, piece.sequence, missing=missing))
             self._files.skip(piece.sequence)
         self._waiting.append(piece)
         self._rows += piece.rows.num_rows
@@ -227,7 +229,7 @@ class Archiver:
         sequence = waiting[-1].sequence
         rows = self._files.add(joined([piece.rows for piece in waiting]), sequence)
         if rows:
-            self._tell(ArchiveProgress(self._feed.kind, self._feed.name, rows, sequence, str(self._files.path)))
+            self._on_progress(ArchiveProgress(self._feed.kind, self._feed.name, rows, sequence, str(self._files.path)))
 
 
 class ArchiveSettings(msgspec.Struct, frozen=True):
@@ -242,7 +244,10 @@ class ArchiveSettings(msgspec.Struct, frozen=True):
 
 
 async def archive(
-    addresses: str | Sequence[str], settings: ArchiveSettings, tell: Callable[[ArchiveProgress], None], tls: str = ""
+    addresses: str | Sequence[str],
+    settings: ArchiveSettings,
+    on_progress: Callable[[ArchiveProgress], None],
+    tls: str = "",
 ) -> None:
     """Follow feeds until cancelled, or with ``once`` until now.  The first error ends all."""
     fs, lock_path = OsFileSystem(), settings.directory / ".lock"
@@ -255,7 +260,10 @@ async def archive(
             jobs = [
                 asyncio.create_task(
                     Archiver(
-                        feed, ArchiveFiles(fs, settings.directory / feed.directory, feed.row_id), settings.every_s, tell
+                        feed,
+                        ArchiveFiles(fs, settings.directory / feed.directory, feed.row_id),
+                        settings.every_s,
+                        on_progress,
                     ).run(once=settings.once)
                 )
                 for feed in await _feeds(addresses, settings, tls, stack)
@@ -281,7 +289,7 @@ async def _feeds(
         )
 
     async with ExchangeReader(addresses, tls=tls) as hasty:
-        await hasty.instruments()  # a wrong address is told at once, not after the timeout for an outage
+        await hasty.instruments()  # a wrong address is reported at once, not after the timeout for an outage
     market, channels = await reader(0), Channels(tls)
     stack.push_async_callback(channels.close)
     nodes = FeedNodes(parse_addresses(addresses), channels, _TIMEOUT_S)

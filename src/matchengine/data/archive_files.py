@@ -115,7 +115,7 @@ class ArchiveFiles:
             and day == self._day
             and has_room
             and not self._is_behind_gap
-            # Another version of this program may have had other columns.
+            # Another version may have had other columns.
             and known.column_names == rows.column_names
         ):
             path, after, rows = self.path, self.span.after, joined([known, rows])
@@ -161,7 +161,7 @@ def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
         version = msgspec.json.decode(metadata, type=_Format).format
         if version > FORMAT_VERSION:
             raise DataDirError(
-                f"{path}: format version {version}, but this program reads archives up to {FORMAT_VERSION}; "
+                f"{path}: format version {version}, but this version reads archives up to {FORMAT_VERSION}; "
                 "use a newer matchengine, or another directory"
             )
         return msgspec.json.decode(metadata, type=ArchivedSpan)

@@ -47,7 +47,7 @@ def report_table(reports: Sequence[pb.Report], first: int = 0) -> pa.Table:
     """
     texts = ("exec_type", "ord_status", "symbol", "text_id", "reason")
     numbers = ("order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id")
-    amounts = ("price", "last_px", "last_qty", "leaves_qty", "cum_qty", "position")
+    figures = ("price", "last_px", "last_qty", "leaves_qty", "cum_qty", "position")
     sequences = [report.sequence or first + place for place, report in enumerate(reports)]
     return pa.table(
         {
@@ -57,7 +57,7 @@ def report_table(reports: Sequence[pb.Report], first: int = 0) -> pa.Table:
             "side": _sides(report.side for report in reports),
             **{name: pa.array([getattr(report, name) or None for report in reports], pa.string()) for name in texts},
             **{name: pa.array([getattr(report, name) or None for report in reports], pa.uint64()) for name in numbers},
-            **{name: decimals([getattr(report, name) for report in reports]) for name in amounts},
+            **{name: decimals([getattr(report, name) for report in reports]) for name in figures},
         }
     )
 

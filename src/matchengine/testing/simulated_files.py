@@ -35,7 +35,7 @@ class Dice(Protocol):
 
 
 class PowerLoss(BaseException):
-    """Raised by a fault to stop the program at once; not an Exception, so that nothing handles it."""
+    """Raised by a fault to stop the process at once; not an Exception, so that nothing handles it."""
 
 
 class _File:
@@ -186,9 +186,9 @@ class SimulatedFileSystem:
         file.data, file.durable = bytearray(data), data
 
     def recast(self, directory: Path, cast: Callable[[Path, bytes], bytes | None]) -> bool:
-        """Another program had written the files below ``directory``: each is what ``cast`` makes of path and bytes.
+        """Another version had written the files below ``directory``: each is what ``cast`` makes of path and bytes.
 
-        None is for a file that the other program had not made.  What is not durable yet, bytes and names, stays so.
+        None is for a file that the other version had not made.  What is not durable yet, bytes and names, stays so.
         Says whether a reader would find a difference.
         """
         named = [(path, file) for names in (self._names, self._durable_names) for path, file in names.items()]

@@ -167,7 +167,8 @@ class QuiescenceServicer:
     """
 
     def Hold(self, request, context):
-        """Called by the leader. A follower that agrees sends one response, and has slow ticks until either side ends the call.
+        """Called by the leader. A follower that agrees sends one response, and has slow ticks until either side ends the
+        call.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

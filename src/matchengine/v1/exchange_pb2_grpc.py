@@ -109,8 +109,9 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ChangeInstrument(self, request, context):
-        """Gives an instrument without open orders another tick and lot size, from feature level x.3 on. An empty size stays as it
-        is. The instrument gets a new number, and orders that still name the old one are rejected. See docs/auctions.md.
+        """Gives an instrument without open orders another tick and lot size, from feature level x.3 on. An empty size stays
+        as it is. The instrument gets a new number, and orders that still name the old one are rejected. See
+        docs/auctions.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -927,8 +928,8 @@ class MarketData:
 class FeedsStub:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without news, an
-    empty response comes every few seconds.
+    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
+    updates, an empty response comes every few seconds.
     """
 
     def __init__(self, channel):
@@ -982,20 +983,21 @@ class FeedsStub:
 class FeedsServicer:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without news, an
-    empty response comes every few seconds.
+    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
+    updates, an empty response comes every few seconds.
     """
 
     def Book(self, request, context):
-        """The book by price: first all levels, then the levels that have changed. A slow client gets fewer and larger changes.
+        """The book by price: first all levels, then the levels that have changed. A slow client gets fewer and larger
+        changes.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def BookByOrder(self, request, context):
-        """The book by order: first all orders, then each change. Neither accounts nor clients' ids are told, and of an iceberg
-        only what it shows.
+        """The book by order: first all orders, then each change. Neither accounts nor clients' ids are published, and of an
+        iceberg only what it shows.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1016,8 +1018,8 @@ class FeedsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ManyReports(self, request_iterator, context):
-        """The same for any number of accounts, which can be added and ended at any time. With many accounts, that costs node and
-        client far less than a stream for each.
+        """The same for any number of accounts, which can be added and ended at any time. With many accounts, that costs node
+        and client far less than a stream for each.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1098,8 +1100,8 @@ def add_FeedsServicer_to_server(servicer, server):
 class Feeds:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without news, an
-    empty response comes every few seconds.
+    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
+    updates, an empty response comes every few seconds.
     """
 
     @staticmethod

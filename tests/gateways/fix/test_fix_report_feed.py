@@ -47,5 +47,5 @@ def test_reports_that_came_again_are_forgotten_when_the_client_has_read_them():
         read = feed.position
         for _ in range(2):
             asyncio.run(feed.go_back(read))
-            asyncio.run(feed._tell([pb.Report(exec_type="0", text_id=name, exchange_time=1, **ORDER)]))
+            asyncio.run(feed._publish([pb.Report(exec_type="0", text_id=name, exchange_time=1, **ORDER)]))
     assert feed.heard == {("0", "c")}

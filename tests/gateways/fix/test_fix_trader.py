@@ -58,7 +58,7 @@ def say(trader, kind, number, *fields):
 
 
 def tell(trader, count):
-    asyncio.run(trader._feed._tell([REPORT] * count))
+    asyncio.run(trader._feed._publish([REPORT] * count))
 
 
 def test_numbers_are_reserved_before_they_are_used(trader, log):

@@ -42,7 +42,7 @@ class TlsCluster(Cluster):
 
 @pytest.fixture
 def look_always(monkeypatch):
-    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
+    monkeypatch.setattr(directory_module, "_POLL_S", 0)
 
 
 @pytest.fixture

@@ -91,7 +91,7 @@ def test_new_files_are_read_within_a_second_and_only_when_they_fit(authority_mod
     first = tls.current
     authority_module.Authority(ours).issue(TOM, (), 30)
     assert tls.current is first
-    clock.now += directory_module._LOOK_S
+    clock.now += directory_module._POLL_S
     second = tls.current
     assert second is not first and second.identity == TOM
     take(certificates, "ours/ada", ours / "tom", "tls.key")
@@ -136,7 +136,7 @@ def test_a_certificate_ends_with_its_authority(authority_module, tmp_path):
 
 
 def test_new_calls_of_a_client_show_its_new_certificate(authority_module, certificates, tmp_path, monkeypatch):
-    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
+    monkeypatch.setattr(directory_module, "_POLL_S", 0)
     ours = shutil.copytree(certificates / "ours", tmp_path / "ours")
 
     async def main():

@@ -43,7 +43,7 @@ TOM, NODE = Identity(AccessRole.ADMIN, "tom"), Identity(AccessRole.NODE, "a")
 @pytest.fixture
 def authority(authority_module, tmp_path, monkeypatch):
     """Good for 400 days, and the certificates of tom and node a for 100."""
-    monkeypatch.setattr(directory_module, "_LOOK_S", 0)
+    monkeypatch.setattr(directory_module, "_POLL_S", 0)
     directory_module._log_once.cache_clear()
     found = authority_module.found_authority(tmp_path / "certs", 400)
     for identity in (TOM, NODE):

@@ -73,7 +73,7 @@ def test_a_node_votes_when_it_has_caught_up():
 
 
 def test_progress_is_told(monkeypatch):
-    monkeypatch.setattr(joining, "_TELL_S", 0)
+    monkeypatch.setattr(joining, "_PROGRESS_EVERY_S", 0)
     cluster = Cluster(b=[following(0), following(0), following(8), following(9)])
     assert join(cluster) == ["b has executed 0 of 9 entries", "b has executed 8 of 9 entries"]
 

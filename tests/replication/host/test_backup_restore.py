@@ -124,7 +124,7 @@ def test_a_state_with_another_hash_is_refused(tmp_path, backed_up):
 def test_the_state_of_a_newer_program_is_refused(tmp_path, backed_up, monkeypatch):
     path, machine = backed_up(), SessionMachine(Total())
     monkeypatch.setattr(machine, "newest_levels", Levels(1, 0))
-    with pytest.raises(NewerVersionError, match="start this node with the newer program"):
+    with pytest.raises(NewerVersionError, match="start this node with the newer version"):
         restore_backup(path, config(tmp_path), machine)
 
 

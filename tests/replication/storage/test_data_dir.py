@@ -78,7 +78,7 @@ def test_another_id_is_refused(tmp_path):
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        ('{"engine": "matchengine", "format": 3, "node_id": "node-a"}', "format version 3, this program reads 1 to 2"),
+        ('{"engine": "matchengine", "format": 3, "node_id": "node-a"}', "format version 3, this version reads 1 to 2"),
         ('{"engine": "matchengine", "format": 2, "node_id": "node-a"}', "format version 2 lacks `complete`"),
         (
             '{"engine": "matchengine", "format": 1, "node_id": "node-a", "complete": false}',

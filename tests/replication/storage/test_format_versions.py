@@ -52,10 +52,10 @@ VERSION_1 = (
     "5b07070000000100000000000000636f6d6d616e6478a5454e442d4f465a"
 )
 REFUSALS = {
-    "data_dir": r"node\.json: format version {}, this program reads 1 to 2; use the program that wrote it",
-    "frames": r"\.log, offset 0: the segment has format version {}, this program reads 1 to 2;",
-    "log_end": r"log-end, offset 0: the record has format version {}, this program reads 1; use the program",
-    "stable": r"stable, offset 0: the record has format version {}, this program reads 1;",
+    "data_dir": r"node\.json: format version {}, this version reads 1 to 2; use the version that wrote it",
+    "frames": r"\.log, offset 0: the segment has format version {}, this version reads 1 to 2;",
+    "log_end": r"log-end, offset 0: the record has format version {}, this version reads 1; use the version",
+    "stable": r"stable, offset 0: the record has format version {}, this version reads 1;",
 }
 
 
@@ -79,7 +79,7 @@ def test_snapshots_of_another_version_are_passed_over_and_stay(node, version, ca
     restored = restore(path)
     assert restored.snapshot is None
     assert len(restored.entries) == 5
-    assert len(re.findall(f"format version {version}, this program reads 1", caplog.text)) == 2
+    assert len(re.findall(f"format version {version}, this version reads 1", caplog.text)) == 2
     changed = {file.name for file, data in contents(path).items() if data != before[file]}
     assert changed <= {"log-end"}  # a start brings both of its slots to the newest record
 
@@ -115,7 +115,7 @@ def test_a_log_of_the_first_version_is_read_and_upgraded(tmp_path, make_entries)
     assert list(restore(path).entries) == make_entries(1, 20, size=400)
     assert older.read_bytes() == before
     upgraded = contents(path)
-    with pytest.raises(StorageError, match=r"node.json: format version 2, this program reads 1 to 1;"):
+    with pytest.raises(StorageError, match=r"node.json: format version 2, this version reads 1 to 1;"):
         restored_by(path, write_version_1)
     assert contents(path) == upgraded
 
@@ -137,7 +137,7 @@ def test_a_directory_of_the_first_version_is_completed(tmp_path, make_entries, p
     assert restore(path).entries == entries
     with (
         program(),
-        pytest.raises(StorageError, match=r"node.json: format version 2, this program reads 1 to 1; use the p"),
+        pytest.raises(StorageError, match=r"node.json: format version 2, this version reads 1 to 1; use the v"),
     ):
         open_storage(path, "node-a")
     for name in ("stable", "log-end"):
@@ -150,7 +150,7 @@ def test_a_directory_of_the_first_version_is_completed(tmp_path, make_entries, p
 
 
 def test_a_record_that_an_interrupted_upgrade_left_counts_for_nothing(tmp_path, make_entries):
-    """An older program may have gone on, and have cut the log."""
+    """An older version may have gone on, and have cut the log."""
     path = tmp_path / "node"
     with directory_1(), closing(open_storage(path, "node-a")) as storage:
         storage.perform([Write(1, hard_state=HardState(2, "node-a"), entries=tuple(make_entries(1, 9)))])

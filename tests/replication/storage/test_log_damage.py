@@ -193,7 +193,7 @@ def test_an_unknown_format_version_is_named(reopen, tmp_path, make_entries, monk
     with monkeypatch.context() as patch:
         patch.setattr("matchengine.replication.storage.frames.FORMAT_VERSION", 9)
         fill(reopen(), make_entries)
-    with pytest.raises(CorruptionError, match="format version 9, this program reads 1 to 2"):
+    with pytest.raises(CorruptionError, match="format version 9, this version reads 1 to 2"):
         reopen()
 
 

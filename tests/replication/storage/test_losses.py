@@ -36,7 +36,7 @@ REMEDIES = (
     "with a new id",
     "an empty directory",
     "start with that id",
-    "use the program that wrote it",
+    "use the version that wrote it",
 )
 LIVES: dict[str, tuple[Step, ...]] = {
     **{
@@ -52,7 +52,7 @@ LIVES: dict[str, tuple[Step, ...]] = {
     "all in a snapshot": (*LONG, snapshot(meta(12)), perform(Write(5, compact_to=12))),
     "a truncated log": (*LONG, perform(Write(5, hard_state=HardState(3, "node-b"), truncate_from=2))),
 }
-PROGRAMS = {"": nullcontext, "by an older program, ": directory_1, "by the first program, ": version_1}
+PROGRAMS = {"": nullcontext, "by an older version, ": directory_1, "by the first version, ": version_1}
 
 
 class Life(msgspec.Struct, frozen=True):
@@ -63,7 +63,7 @@ class Life(msgspec.Struct, frozen=True):
 
 
 def live(steps: tuple[Step, ...], *, stopped: bool, program: Callable = nullcontext) -> Life:
-    """A node's life, to a clean stop or a kill; one of an older program is followed by a start of today's."""
+    """A node's life, to a clean stop or a kill; one of an older version is followed by a start of today's."""
     fs, model = SimulatedFileSystem(), Model()
     with program():
         storage = open_node(fs)

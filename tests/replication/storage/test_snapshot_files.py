@@ -103,7 +103,7 @@ def test_an_unknown_format_version_is_passed_over(reopen, meta, monkeypatch, cap
         patch.setattr("matchengine.replication.storage.snapshot_file.FORMAT_VERSION", 4)
         write(reopen(), meta(1))
     assert reopen().newest() is None
-    assert "format version 4, this program reads 1" in caplog.text
+    assert "format version 4, this version reads 1" in caplog.text
 
 
 def test_unfinished_files_are_removed_and_others_left_alone(reopen, tmp_path, meta):

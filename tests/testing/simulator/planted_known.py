@@ -197,7 +197,7 @@ KNOWN = (
     Planted("a command sent alone that failed gives its number back", "", "acknowledged commands kept",
             replaced(LoneCommand, "failed", give_back_anyway), (F.KILL, F.PARTITION, F.LOSS), seed=17),
     Planted("a client waits for a node that is silent", "", "progress",
-            replaced(ProgressTimeout, "look", believe_in_silence), (F.PARTITION, F.KILL), steps=4000, habits=calm,
+            replaced(ProgressTimeout, "check", believe_in_silence), (F.PARTITION, F.KILL), steps=4000, habits=calm,
             seed=24),
     Planted("a client does not go where the nodes send it", "", "progress",
             around(LeaderSearch, "_ask", ask_those_given), (F.MEMBERSHIP, F.TRANSFER), steps=3000,

@@ -66,7 +66,7 @@ NODE = (
             edited(Applier.wait_applied, {"self.applied >= index and ": ""}),
             (F.SUCCESSION,), habits=steady),
     Planted("a read sees the half of a command", "", "linearizable reads",
-            several(edited(Applier._tell_applied, {"if self.is_readable:": "if True:"}),
+            several(edited(Applier._report_applied, {"if self.is_readable:": "if True:"}),
                     edited(Applier.wait_applied, {" and self.is_readable": ""}),
                     edited(Replica.machine_is_readable, {"self._applier.is_readable": "not self._applier.restoring"})),
             (F.SUCCESSION,), habits=steady),

@@ -411,6 +411,6 @@ def go_on_in_a_new_session(
         commands.session_id = commands.acknowledged = 0
         commands._next_sequence = 1
         renumber(commands)
-        self._look_again("")
+        self._search_again("")
     else:
         original(self, error)

@@ -24,7 +24,7 @@ PRECONDITION = grpc.StatusCode.FAILED_PRECONDITION
 
 
 class Member(ClusterServicer):
-    """Announces ``newest``; None is what a program from before feature levels says."""
+    """Announces ``newest``; None is what a version from before feature levels says."""
 
     def __init__(self, node_id, newest):
         self.status = cluster_pb2.StatusResponse(id=node_id)
@@ -267,7 +267,7 @@ async def test_what_the_level_does_not_have_is_refused_by_name(node):
         await require_level(node, "good-till-date orders", library=1, machine=3)
     assert str(refused.value) == (
         "good-till-date orders: this needs feature level 1.3, and the cluster is at 1.2; `matchengine cluster upgrade` "
-        "raises it once every member runs a program that is new enough"
+        "raises it once every member runs a version that is new enough"
     )
 
 

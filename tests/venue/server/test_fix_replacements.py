@@ -150,5 +150,5 @@ def test_a_node_of_an_older_program_tells_no_terms():
     check_terms({40: "2", 59: "1"}, {}, order)
     with pytest.raises(ValueError, match=r"TimeInForce\(59\) 0 is not the order's 1"):
         check_terms({59: "0"}, {59: "1"}, order)
-    with pytest.raises(ValueError, match=r"MaxFloor\(111\) 2 cannot be compared, because a node of an older program"):
+    with pytest.raises(ValueError, match=r"MaxFloor\(111\) 2 cannot be compared, because a node of an older version"):
         check_terms({111: "2"}, {}, order)

@@ -341,7 +341,7 @@ async def test_at_level_0_an_operator_is_told_what_is_missing(node, serving, fai
             text, metadata = await failing(SessionsStub(channel).Close(request), grpc.StatusCode.FAILED_PRECONDITION)
             assert text == (
                 "closing sessions by number or name: this needs feature level 1.0, and the cluster is at 0.0; "
-                "`matchengine cluster upgrade` raises it once every member runs a program that is new enough"
+                "`matchengine cluster upgrade` raises it once every member runs a version that is new enough"
             )
             assert metadata["matchengine-reason"] == "refused"
         assert len(node.engine.proposed) == proposed

@@ -18,7 +18,7 @@ from matchengine.exchange.client_ids import number_of
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, SECOND, business_reject
-from matchengine.gateways.fix.order_terms import FixTerms, check_terms, terms_of, told_terms
+from matchengine.gateways.fix.order_terms import FixTerms, check_terms, reported_terms, terms_of
 from matchengine.gateways.fix.orders import command_of, plain_request
 from matchengine.gateways.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.gateways.fix.report_feed import ReportFeed
@@ -30,7 +30,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 
 #: Reads of an order that only some nodes remember, each from another node.
-_LOOKS: Final = 5
+_QUERIES: Final = 5
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
 #: Reports that are not in the feed of the account.
@@ -56,7 +56,7 @@ class MessageExecutor:
         self._settings = settings
 
     def take_together(self, waiting: Iterable[Message]) -> list[FixRequest]:
-        """The first messages, as far as they can be executed together; none if the first needs a look at the orders.
+        """The first messages, as far as they can be executed together; none if the first needs a query of the orders.
 
         Their reports are held from now on, so the caller has to execute what it gets.
         """
@@ -112,24 +112,24 @@ class MessageExecutor:
                 sent[report.command].reason = report.reason
                 feed.pending.remove(sent[report.command])
         end = await feed.end() if any(request.reason for request in requests) else 0
-        is_told = True
+        is_caught_up = True
         for request in requests:
             if request.reason:
-                is_told = is_told and await feed.reach(end)
-                feed.send(await self._rejection(request, is_told=is_told))
+                is_caught_up = is_caught_up and await feed.reach(end)
+                feed.send(await self._rejection(request, is_caught_up=is_caught_up))
             else:
                 feed.pending.release(request)
 
-    async def _rejection(self, request: FixRequest, *, is_told: bool) -> OutgoingMessage:
-        """If the client ``is_told`` of all before the request, the tracker has the orders as the request met them."""
+    async def _rejection(self, request: FixRequest, *, is_caught_up: bool) -> OutgoingMessage:
+        """If the client ``is_caught_up`` to the request, the tracker has the orders as the request met them."""
         message, reason, feed = request.message, request.reason, self._feed
         if message.type == "q":
             return reports.mass_canceled(message, 0, reason)
         name = message.get(11 if message.type == "D" else 41)
-        order = feed.orders.find(name) if is_told else None
+        order = feed.orders.find(name) if is_caught_up else None
         # The tracker has no earlier names and no old orders.  A node would also tell of what later requests have done.
-        if order is None and (not is_told or (message.type != "D" and not feed.pending.naming(name))):
-            order = self._as_told(await self._order(name), is_told=is_told)
+        if order is None and (not is_caught_up or (message.type != "D" and not feed.pending.naming(name))):
+            order = self._as_reported(await self._order(name), is_caught_up=is_caught_up)
         if message.type != "D":
             return reports.rejected_change(message, order, reason, feed.account)
         is_namesake = order is not None and order.name == name and (order.is_open or reason == reports.DUPLICATE)
@@ -137,10 +137,10 @@ class MessageExecutor:
 
     # --- messages that depend on how an order is now -------------------------------------------
 
-    async def look_and_execute(self, message: Message) -> None:
+    async def query_and_execute(self, message: Message) -> None:
         """Execute and answer a message that :meth:`take_together` has not taken."""
         if message.type == "H":
-            await self._tell_status(message, await self._order(message.get(11)))
+            await self._report_status(message, await self._order(message.get(11)))
         elif (request := self._read(message)).reason:
             await self.execute([request])
         elif message.is_known:
@@ -180,7 +180,7 @@ class MessageExecutor:
             check_terms(request.terms, terms, order)
         except ValueError as error:
             return str(error)
-        # The next request that writes them in this way needs no look.
+        # The next request that writes them in this way needs no query.
         terms |= request.terms
         return ""
 
@@ -202,17 +202,17 @@ class MessageExecutor:
             # A status with the ClOrdID of the request would pass for its success.
             await self.execute([FixRequest(message, reason="the request was not executed")])
         else:
-            await self._tell_status(message, order)
+            await self._report_status(message, order)
 
     async def _execute_once(self, request: FixRequest) -> None:
-        """Execute a request that the exchange does not know; tell how the order is that it knows."""
+        """Execute a request that the exchange does not know; report the status of the order that it knows."""
         message = request.message
-        for _ in range(_LOOKS):
+        for _ in range(_QUERIES):
             order = await self._order(message.get(11))
             if order.order_id:
-                await self._tell_status(message, order)
+                await self._report_status(message, order)
                 return
-            # A node of an older program may say 0, which means nothing.
+            # A node of an older version may say 0, which means nothing.
             if order.ord_status or 0 < order.known_since < _first_sent(message):
                 await self._execute_alone(request)
                 return
@@ -225,10 +225,10 @@ class MessageExecutor:
         # An order with a name that is not valid has not existed since the first nanosecond.
         return await self._reader.order(cl_ord_id=name) if number_of(name) else pb.OrderResponse(known_since=1)
 
-    async def _tell_status(self, request: Message, read: pb.OrderResponse) -> None:
+    async def _report_status(self, request: Message, read: pb.OrderResponse) -> None:
         """Answer with the state of an order that was read just now."""
         feed = self._feed
-        order = self._as_told(read, is_told=await feed.catch_up())
+        order = self._as_reported(read, is_caught_up=await feed.catch_up())
         if order is None and not read.ord_status:
             # No node knows the ClOrdID of a request to cancel.
             order = feed.orders.find(request.get(11))
@@ -239,20 +239,20 @@ class MessageExecutor:
 
     async def statuses(self, orders: Iterable[pb.OrderResponse]) -> list[OutgoingMessage]:
         """How orders are that were read just now."""
-        is_told = await self._feed.catch_up()
-        found = (self._as_told(order, is_told=is_told) for order in orders)
+        is_caught_up = await self._feed.catch_up()
+        found = (self._as_reported(order, is_caught_up=is_caught_up) for order in orders)
         return [reports.order_status(order, self._feed.account) for order in found if order is not None]
 
-    def _as_told(self, read: pb.OrderResponse, *, is_told: bool) -> TrackedOrder | None:
-        """An order that was read, if there is one; as the client has heard of it last, if that ``is_told`` of all."""
+    def _as_reported(self, read: pb.OrderResponse, *, is_caught_up: bool) -> TrackedOrder | None:
+        """An order that was read, if there is one; as the client has heard of it last, if it ``is_caught_up``."""
         if not read.order_id:
             return None
         order, known = TrackedOrder.of(read), self._feed.orders.find(read.order_id)
         if known is None:
-            return msgspec.structs.replace(order, terms=order.terms | told_terms(read))
-        if is_told or (known.status, known.leaves, known.traded) == (order.status, order.leaves, order.traded):
+            return msgspec.structs.replace(order, terms=order.terms | reported_terms(read))
+        if is_caught_up or (known.status, known.leaves, known.traded) == (order.status, order.leaves, order.traded):
             order = known
-        return msgspec.structs.replace(order, terms=known.terms | told_terms(read))
+        return msgspec.structs.replace(order, terms=known.terms | reported_terms(read))
 
 
 def _is_open_as(order: pb.OrderResponse, name: str) -> bool:

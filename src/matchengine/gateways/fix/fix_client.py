@@ -189,16 +189,16 @@ class FixClient:
         if not claimed.epoch:
             raise RefusedError("the exchange has no room for another session; see `matchengine fix-session`")
         self._epoch = claimed.epoch
-        told = await self._reader.last_report()
+        last_known = await self._reader.last_report()
         is_new = not claimed.next_in
         if is_new:
-            claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = int(logon.get(34)), 1, 1, told
+            claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = int(logon.get(34)), 1, 1, last_known
         elif self._is_over(claimed):
             claimed.next_in = claimed.answered = claimed.next_out = 1
             claimed.began = 0
         claimed.began = self._began(claimed, now)
         # It is higher if the client had another account.
-        claimed.reported = min(claimed.reported, told)
+        claimed.reported = min(claimed.reported, last_known)
         numbers = {"next_in": claimed.next_in, "next_out": claimed.next_out, "answered": claimed.answered}
         session = FixSession(self._own_id, self.comp_id, DICTIONARY, since=self._period or 0, **numbers)
         if is_new:
@@ -211,7 +211,7 @@ class FixClient:
             self._all_reports,
             self._log,
             claimed,
-            told,
+            last_known,
             self._on_change,
             self.settings,
         )

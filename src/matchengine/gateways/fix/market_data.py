@@ -49,7 +49,7 @@ _MOST_LEVELS: Final = 1_000
 
 #: The type of a request, and the id that the client has given it.
 _RequestName: TypeAlias = tuple[str, str]
-_Telling: TypeAlias = Callable[[], Awaitable[None]]
+_Publisher: TypeAlias = Callable[[], Awaitable[None]]
 
 
 class _Wish(NamedTuple):
@@ -106,7 +106,7 @@ class MarketData:
         elif _name_of(request) in self._subscriptions:
             self._refuse(request, _DUPLICATE, "the id of this request is in use")
         elif request.type == _STATUS_REQUEST:
-            self._begin(request, [partial(self._tell_status, request)], 1)
+            self._begin(request, [partial(self._publish_status, request)], 1)
         else:
             self._begin_market_data(request)
 
@@ -120,23 +120,23 @@ class MarketData:
         elif is_once and market.TRADE in wishes[0].types:
             self._refuse(request, _UNSUPPORTED_TYPE, "trades need a subscription: SubscriptionRequestType(263) 1")
         else:
-            parts = [self._tell_once] if is_once else [*self._parts(wishes[0].types)]
+            parts = [self._publish_once] if is_once else [*self._parts(wishes[0].types)]
             streams = len(parts) + (_BY_ORDER_STREAMS - 1) * wishes[0].is_by_order
             self._begin(request, [partial(part, wish) for wish in wishes for part in parts], streams * len(wishes))
 
     def _parts(self, types: frozenset[str]) -> Iterator[Callable[[_Wish], Awaitable[None]]]:
         if types & market.OF_BOOK:
-            yield self._tell_book
+            yield self._publish_book
         if market.TRADE in types:
-            yield self._tell_trades
+            yield self._publish_trades
         if types & market.OF_DAY:
-            yield self._tell_day
+            yield self._publish_day
 
-    def _begin(self, request: Message, tellings: Iterable[_Telling], streams: int) -> None:
+    def _begin(self, request: Message, publishers: Iterable[_Publisher], streams: int) -> None:
         if streams + sum(each.streams for each in self._subscriptions.values()) > _MOST_STREAMS:
             self._refuse(request, _TOO_SLOW, f"a client can follow {_MOST_STREAMS} streams")
         else:
-            tasks = {self._start(self._guard(request, telling)) for telling in tellings}
+            tasks = {self._start(self._guard(request, publish)) for publish in publishers}
             self._subscriptions[_name_of(request)] = _Subscription(tasks, streams)
 
     def _end(self, name: _RequestName) -> None:
@@ -144,11 +144,11 @@ class MarketData:
             for task in self._subscriptions.pop(name).tasks:
                 task.cancel()
 
-    async def _guard(self, request: Message, telling: _Telling) -> None:
+    async def _guard(self, request: Message, publish: _Publisher) -> None:
         """End a request, and tell the client why, if one of its symbols cannot be followed."""
         name = _name_of(request)
         try:
-            await telling()
+            await publish()
         except RefusedError as error:
             self._refuse(request, _TOO_SLOW if isinstance(error, GapError) else _UNKNOWN_SYMBOL, str(error))
             self._end(name)
@@ -175,8 +175,8 @@ class MarketData:
         self._send(_STATUS, [(324, request.get(324)), (55, request.get(55)), *body])
 
     def _send_changes(self, wish: _Wish, before: MarketEntries, now: MarketEntries) -> None:
-        if news := market.difference(before, now, wish.symbol):
-            self._send(_CHANGES, [(262, wish.name), *news])
+        if changes := market.difference(before, now, wish.symbol):
+            self._send(_CHANGES, [(262, wish.name), *changes])
 
     # --- what happens ----------------------------------------------------------------------------
 
@@ -191,7 +191,7 @@ class MarketData:
                 async for book in books:
                     yield market.book_of(*book.best(wish.levels), wish.types)
 
-    async def _tell_once(self, wish: _Wish) -> None:
+    async def _publish_once(self, wish: _Wish) -> None:
         now: MarketEntries = {}
         if wish.types & market.OF_BOOK:
             async with aclosing(self._books(wish)) as books:
@@ -200,7 +200,7 @@ class MarketData:
             now |= market.day_of(await self._reader.instrument_status(wish.symbol), wish.types)
         self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
 
-    async def _tell_book(self, wish: _Wish) -> None:
+    async def _publish_book(self, wish: _Wish) -> None:
         before: MarketEntries | None = None
         async with aclosing(self._books(wish)) as books:
             async for now in books:
@@ -211,7 +211,7 @@ class MarketData:
                 before = now
                 await self._until_read()
 
-    async def _tell_trades(self, wish: _Wish) -> None:
+    async def _publish_trades(self, wish: _Wish) -> None:
         async with aclosing(self._reader.trades(wish.symbol)) as trades:
             async for trade in trades:
                 date, _, clock = format_time(trade.exchange_time).partition("-")
@@ -220,7 +220,7 @@ class MarketData:
                 self._send(_CHANGES, [(262, wish.name), (268, 1), *entry])
                 await self._until_read()
 
-    async def _tell_day(self, wish: _Wish) -> None:
+    async def _publish_day(self, wish: _Wish) -> None:
         """Send only changes, because a client replaces its book by a snapshot."""
         before: MarketEntries = {}
         async with aclosing(self._reader.follow_status(wish.symbol)) as statuses:
@@ -230,7 +230,7 @@ class MarketData:
                 before = now
                 await self._until_read()
 
-    async def _tell_status(self, request: Message) -> None:
+    async def _publish_status(self, request: Message) -> None:
         before: Body = []
         async with aclosing(self._reader.follow_status(request.get(55))) as statuses:
             async for status in statuses:

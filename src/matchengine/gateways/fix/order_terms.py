@@ -52,7 +52,7 @@ _IDENTITY: Final = frozenset({37, 55, 54})
 _TAGS: Final = {"D": frozenset(_NAMES) - {18, 37, 44}, "F": _IDENTITY, "G": frozenset(_NAMES) - {18, 44}}
 #: The exchange keeps these only while a stop order waits, or a price follows the book.
 _OF_TYPE: Final = frozenset({18, 40, 44, 99, 211, 835, 836})
-#: Nodes of an older program do not tell these, and every replacement may have them.
+#: Nodes of an older version do not report these, and every replacement may have them.
 _USUAL: Final = frozenset({40, 59})
 _TIMES_IN_FORCE: Final = {value: code for code, value in TIMES_IN_FORCE.items() if code}
 _PEGS: Final = {value: code for code, value in PEGS.items()}
@@ -80,8 +80,8 @@ def terms_of(message: Message) -> FixTerms:
     return terms
 
 
-def told_terms(order: pb.OrderResponse) -> FixTerms:
-    """The terms of an open order, as far as its node tells them."""
+def reported_terms(order: pb.OrderResponse) -> FixTerms:
+    """The terms of an open order, as far as its node reports them."""
     terms = {40: _ord_type(order)} if order.time_in_force else {}
     if order.stop_price:
         terms[99] = order.stop_price
@@ -113,11 +113,11 @@ def check_terms(terms: FixTerms, known: FixTerms, order: pb.OrderResponse) -> No
 
     ``known`` has those with which the order was sent, of which the exchange does not keep all.
     """
-    told = {**told_terms(order), 37: str(order.order_id), 55: order.symbol, 54: str(order.side)}
+    reported = {**reported_terms(order), 37: str(order.order_id), 55: order.symbol, 54: str(order.side)}
     for tag in _NAMES:
-        if tag not in terms or _is_same(tag, terms[tag], known.get(tag)) or _holds(tag, terms[tag], order, told):
+        if tag not in terms or _is_same(tag, terms[tag], known.get(tag)) or _holds(tag, terms[tag], order, reported):
             continue
-        has = told.get(tag) or known.get(tag)
+        has = reported.get(tag) or known.get(tag)
         if has or order.time_in_force or tag not in _USUAL:
             raise ValueError(f"{_NAMES[tag]}({tag}) {terms[tag]} {_rule(tag, has, order)}")
 
@@ -126,23 +126,23 @@ def _is_same(tag: int, value: str, other: str | None) -> bool:
     return other is not None and (Decimal(value) == Decimal(other) if tag in DECIMALS else value == other)
 
 
-def _holds(tag: int, value: str, order: pb.OrderResponse, told: FixTerms) -> bool:
-    """Whether a field says what is true of the order, of which ``told`` has the fields."""
+def _holds(tag: int, value: str, order: pb.OrderResponse, reported: FixTerms) -> bool:
+    """Whether a field says what is true of the order, of which ``reported`` has the fields."""
     if tag in (126, 432):
         time = min((parse_time if tag == 126 else parse_date)(value), MAX_INT64)
         # The status of an order has whole milliseconds.
-        return bool(order.expire_time) and (time == order.expire_time or value == told.get(tag))
+        return bool(order.expire_time) and (time == order.expire_time or value == reported.get(tag))
     if tag == 54:
         return SIDES.get(value) == order.side
     if tag == 110:
         # The exchange does not keep the minimum: an order rests only after it has traded that much.
         return 0 < Decimal(value) <= Decimal(order.cum_qty)
     if tag == 59 and value == _GTD:
-        # An order until the next midnight is told as a day order.
+        # An order until the next midnight is reported as a day order.
         return bool(order.expire_time)
     if tag == 211 and order.trail:
         value = value.removeprefix("-")
-    return _is_same(tag, value, (order.price or None) if tag == 44 else told.get(tag))
+    return _is_same(tag, value, (order.price or None) if tag == 44 else reported.get(tag))
 
 
 def _rule(tag: int, has: str | None, order: pb.OrderResponse) -> str:
@@ -154,8 +154,8 @@ def _rule(tag: int, has: str | None, order: pb.OrderResponse) -> str:
     if has:
         return f"is not the order's {has}, and a replacement cannot change it; cancel the order and send a new one"
     if not order.time_in_force:
-        return "cannot be compared, because a node of an older program does not tell it; leave the field out"
+        return "cannot be compared, because a node of an older version does not report it; leave the field out"
     if tag in _OF_TYPE:
-        remedy = f"leave it out, with OrdType(40) {told_terms(order)[40]}"
+        remedy = f"leave it out, with OrdType(40) {reported_terms(order)[40]}"
         return f"is not a term that the order has now, and a replacement cannot add it; {remedy}"
     return "is not a term of the order, and a replacement cannot add it; cancel the order and send a new one"

@@ -1,4 +1,4 @@
-"""Tells the client of a session what happens to the orders of its account.
+"""Reports to the client of a session what happens to the orders of its account.
 
 Rules of this file.  Reports go out in the order of the account's feed, and none that a node still has is left out.  The
 tracker has the orders as the client has heard of them, so that an answer which is made of it contradicts no report.
@@ -37,7 +37,7 @@ _ORDERLY_S: Final = 5.0
 class ReportFeed:
     """Sends the reports behind ``position`` on ``session``, whose client knows the reader's account as ``account``.
 
-    The client may know those up to ``told``.  ``on_change()`` is called when there is something to send.
+    The client may know those up to ``last_known``.  ``on_change()`` is called when there is something to send.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class ReportFeed:
         all_reports: SharedReports,
         account: str,
         position: int,
-        told: int,
+        last_known: int,
         on_change: Callable[[], None],
     ) -> None:
         self._session = session
@@ -56,7 +56,7 @@ class ReportFeed:
         self.account = account
         #: Of the last report in the account's feed that was sent.
         self.position = position
-        self._told = told
+        self._last_known = last_known
         self._on_change = on_change
         self.orders = OrderTracker()
         self.pending = PendingRequests()
@@ -107,12 +107,12 @@ class ReportFeed:
     async def follow(self, link: ClientConnection) -> None:
         """Send all reports; for as long as the client is here."""
         while True:
-            news = self._all_reports.batches(self._reader.account, self.position, self._reader.trader)
-            async with aclosing(news) as batches:
+            updates = self._all_reports.batches(self._reader.account, self.position, self._reader.trader)
+            async with aclosing(updates) as batches:
                 async for batch in batches:
                     if batch.gap:
                         await self._skip_to(batch.sequence - batch.count)
-                    await self._tell(batch.rows())
+                    await self._publish(batch.rows())
                     if self._gap is not None and self.position >= self._gap[0]:
                         self._restate(self._gap[1])
                     if batch.gap or link.is_behind:
@@ -122,7 +122,7 @@ class ReportFeed:
 
     async def go_back(self, position: int) -> None:
         """Prepare to send the reports behind a position again."""
-        self._told = max(self._told, self.position)
+        self._last_known = max(self._last_known, self.position)
         self.position = position
         self.heard.clear()
         await self.recall()
@@ -138,21 +138,21 @@ class ReportFeed:
         for order in found:
             self.orders.learn(order)
 
-    async def _tell(self, news: Sequence[AnyReport]) -> None:
+    async def _publish(self, updates: Sequence[AnyReport]) -> None:
         """Send the next reports of the feed."""
-        terms = await self._terms_of_others(news)
+        terms = await self._terms_of_others(updates)
         bodies: list[str] = []
-        for report in news:
+        for report in updates:
             kind, name = report.exec_type, name_of(report)
             while (request := self._request_of(report, name)) is not None and request.is_held:
                 self._flush(bodies)
                 await self._wait_for(request)
             self.position += 1
-            # The end of a mass cancellation is told by its answer.
+            # The end of a mass cancellation is reported by its answer.
             if kind == reports.MASS_CANCELED:
                 continue
             body = self._execution_report(report, name, request, terms)
-            if self.position <= self._told:
+            if self.position <= self._last_known:
                 # PossResend: the client may have heard this from the gateway that had the session before.
                 body = f"97=Y\x01{body}"
                 self.heard.add((kind, name))
@@ -163,7 +163,7 @@ class ReportFeed:
         """The request of this session that the next report answers."""
         kind = report.exec_type
         # Without a target, a cancellation is due to something else: a mass cancellation, or the order itself.
-        if self.position < self._told or not (kind == NEW or report.orig_cl_ord_id):
+        if self.position < self._last_known or not (kind == NEW or report.orig_cl_ord_id):
             return None
         return self.pending.first(kind, name)
 
@@ -198,9 +198,9 @@ class ReportFeed:
             self._on_change()
         self._has_moved.set()
 
-    async def _terms_of_others(self, news: Sequence[AnyReport]) -> dict[int, FixTerms]:
+    async def _terms_of_others(self, updates: Sequence[AnyReport]) -> dict[int, FixTerms]:
         """The terms of new orders that this session has not sent, by their ids, as far as these are still open."""
-        new = (each for each in news if each.exec_type == NEW and each.order_id not in self.orders.open)
+        new = (each for each in updates if each.exec_type == NEW and each.order_id not in self.orders.open)
         ids = [each.order_id for each in new if self.pending.first(NEW, name_of(each)) is None]
         found: dict[int, FixTerms] = {}
         if ids:
@@ -221,7 +221,7 @@ class ReportFeed:
         for request in executed:
             await self.pending.until_released(request)
         found = await self._reader.open_orders()
-        # The state that was read is told when the feed has come so far: earlier reports would take it back.
+        # The state that was read is reported when the feed has come so far: earlier reports would take it back.
         self._gap = await self.end(), executed
         self.position = position
         self.orders.forget()
@@ -229,7 +229,7 @@ class ReportFeed:
             self.orders.learn(order)
 
     def _restate(self, executed: Sequence[FixRequest]) -> None:
-        """Tell how the open orders are, and which of the ``executed`` requests have lost their reports."""
+        """Report the status of the open orders, and which of the ``executed`` requests have lost their reports."""
         self._gap = None
         for order in self.orders.open.values():
             self.send(reports.order_status(order, self.account))

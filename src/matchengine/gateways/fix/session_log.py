@@ -48,7 +48,7 @@ class SessionLog:
         """Store the numbers of a session; False if another gateway has it now."""
         stored = await self._change(pb.SESSION_ACTION_STORE, session)
         if session.epoch and stored.epoch == session.epoch and stored.began != session.began:
-            # A node of an older program drops the field without a word.
+            # A node of an older version drops the field without a word.
             raise RefusedError(
                 f"sessions with a schedule need feature level 0.{SCHEDULED_SESSIONS}; upgrade the nodes, and run "
                 "`matchengine cluster upgrade`"

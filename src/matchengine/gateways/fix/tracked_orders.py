@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.gateways.fix.order_terms import NO_ORDER, FixTerms, told_terms
+from matchengine.gateways.fix.order_terms import NO_ORDER, FixTerms, reported_terms
 from matchengine.gateways.fix.orders import is_zero
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport
@@ -48,13 +48,13 @@ class TrackedOrder(msgspec.Struct, gc=False):
     #: 0 if not all trades are known.
     average: str = "0"
     #: The sum of price times quantity, if all trades are known.
-    amount: Decimal | None = None
+    notional: Decimal | None = None
     #: The log entry and the command by which the order has come to the book last.
     entry: tuple[int, int] | None = None
 
     @classmethod
     def of(cls, order: pb.OrderResponse) -> TrackedOrder:
-        """An order as a node tells it."""
+        """An order as a node reports it."""
         terms = {37: str(order.order_id or NO_ORDER), 55: order.symbol, 54: str(order.side)}
         tracked = cls(order.order_id, name_of(order), terms | lasting_terms(order))
         tracked.move_to(order.ord_status or REJECTED, order.price, order.leaves_qty or "0", order.cum_qty or "0")
@@ -79,10 +79,10 @@ class TrackedOrder(msgspec.Struct, gc=False):
         # Most orders trade once.
         if is_first and self.status == _FILLED:
             self.average = price
-        elif is_first or self.amount is not None:
+        elif is_first or self.notional is not None:
             with localcontext(prec=_DIGITS):
-                self.amount = Decimal(price) * Decimal(quantity) + (0 if is_first else self.amount or 0)
-            self.average = average_price(self.amount, self.traded)
+                self.notional = Decimal(price) * Decimal(quantity) + (0 if is_first else self.notional or 0)
+            self.average = average_price(self.notional, self.traded)
 
 
 class _Ended:
@@ -115,7 +115,7 @@ class OrderTracker:
         """Begin anew, because some reports were missed or come again."""
         self.open: dict[int, TrackedOrder] = {}
         self.by_name: dict[str, TrackedOrder] = {}
-        # Many cancellations must not push out the few average prices, which no node can tell.
+        # Many cancellations must not push out the few average prices, which no node can report.
         self._traded, self._untraded = _Ended(), _Ended()
 
     def find(self, key: int | str) -> TrackedOrder | None:
@@ -172,15 +172,15 @@ def name_of(order: AnyReport | pb.OrderResponse) -> str:
 
 
 def lasting_terms(order: pb.OrderResponse) -> FixTerms:
-    """The terms that a node tells, but for the stop price of a trailing stop, which moves without a report."""
-    return {tag: value for tag, value in told_terms(order).items() if not (tag == 99 and order.trail)}
+    """The terms that a node reports, but for the stop price of a trailing stop, which moves without a report."""
+    return {tag: value for tag, value in reported_terms(order).items() if not (tag == 99 and order.trail)}
 
 
-def average_price(amount: Decimal, quantity: str) -> str:
-    """The price at which a quantity above 0 is worth ``amount``, which has the decimals of both."""
-    price_decimals = len(f"{amount:f}".partition(".")[2]) - len(quantity.partition(".")[2])
+def average_price(notional: Decimal, quantity: str) -> str:
+    """The price at which a quantity above 0 is worth ``notional``, which has the decimals of both."""
+    price_decimals = len(f"{notional:f}".partition(".")[2]) - len(quantity.partition(".")[2])
     with localcontext(prec=_DIGITS):
-        return f"{round(amount / Decimal(quantity), max(_AVERAGE_DECIMALS, price_decimals + 2)).normalize():f}"
+        return f"{round(notional / Decimal(quantity), max(_AVERAGE_DECIMALS, price_decimals + 2)).normalize():f}"
 
 
 def _sum(first: str, second: str) -> str:

@@ -53,10 +53,10 @@ class _Progress(NamedTuple):
 
 
 class FixTrader:
-    """Executes the messages of ``session``, and tells it what happens to the orders of the reader's account.
+    """Executes the messages of ``session``, and reports to it what happens to the orders of the reader's account.
 
-    ``claimed`` has the epoch, and how many reports the client has read.  It may know more of them, up to ``told``.
-    ``on_change()`` is called when there is something to send.  Methods raise SessionLostError.
+    ``claimed`` has the epoch, and how many reports the client has read.  It may know more of them, up to
+    ``last_known``.  ``on_change()`` is called when there is something to send.  Methods raise SessionLostError.
     """
 
     def __init__(
@@ -67,7 +67,7 @@ class FixTrader:
         all_reports: SharedReports,
         log: SessionLog,
         claimed: pb.GatewaySession,
-        told: int,
+        last_known: int,
         on_change: Callable[[], None],
         settings: SessionSettings,
     ) -> None:
@@ -77,7 +77,9 @@ class FixTrader:
         self._reader = reader
         self._log = log
         self._on_change = on_change
-        self._feed = ReportFeed(session, reader, all_reports, account_of(settings), claimed.reported, told, on_change)
+        self._feed = ReportFeed(
+            session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change
+        )
         self._execution = MessageExecutor(self._execute, reader, self._feed, settings)
         self._queries = Queries(reader, self._execution, settings)
         self._waiting: deque[Message] = deque()
@@ -239,7 +241,7 @@ class FixTrader:
                 for answer in await self._queries.answer(self._waiting[0], is_behind=not is_reading):
                     self._feed.send(answer)
             else:
-                await self._execution.look_and_execute(self._waiting[0])
+                await self._execution.query_and_execute(self._waiting[0])
             was_busy = self.is_busy
             for _ in range(self._taken):
                 self._waiting.popleft()

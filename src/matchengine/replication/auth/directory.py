@@ -26,8 +26,8 @@ AUTHORITIES: Final = "ca.crt"
 CERTIFICATE: Final = "tls.crt"
 KEY: Final = "tls.key"
 
-#: Time between two looks at the files, in seconds.
-_LOOK_S: Final = 1.0
+#: Time between two polls of the files, in seconds.
+_POLL_S: Final = 1.0
 #: OpenSSL's flag to accept expired certificates.  The check here names the date and the remedy.
 _NO_CHECK_TIME: Final = 0x200000
 
@@ -75,16 +75,16 @@ class TlsDirectory:
         self._current = read_credentials(self.directory)
         #: The files that could not be used, of which the log has heard.
         self._refused: tuple[object, ...] | None = None
-        self._looked_at = clock()
+        self._polled_at = clock()
         self._announce()
 
     @property
     def current(self) -> Credentials:
         """The newest files that can be used: the same object until they change.  May be called on any thread."""
         now = self._clock()
-        if now - self._looked_at >= _LOOK_S:
-            self._looked_at = now
-            self._look()
+        if now - self._polled_at >= _POLL_S:
+            self._polled_at = now
+            self._poll()
             self._announce()
         return self._current
 
@@ -97,7 +97,7 @@ class TlsDirectory:
             if expiry.is_near:
                 _log_once(logging.ERROR if expiry.has_passed else logging.WARNING, str(expiry), day(time.time()))
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         stamp = _stamp(self.directory)
         if stamp == self._stamp:
             return

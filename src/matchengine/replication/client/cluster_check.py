@@ -73,7 +73,7 @@ async def notice_upgrade(address: str, addresses: Sequence[str], channels: Chann
 async def is_usable(address: str, status: StatusResponse, addresses: Sequence[str], channels: Channels) -> bool:
     """Whether a node belongs to the client's cluster; raises as :func:`require_cluster` if it does not.
 
-    Nodes of older programs do not refuse calls for another cluster, so only their status tells.
+    Nodes of older versions do not refuse calls for another cluster, so only their status tells.
     """
     if channels.cluster.id in ("", status.cluster_id):
         return True

@@ -251,7 +251,7 @@ class ProgressTimeout:
         self._progress = progress
         self._silent_s = 0.0
 
-    def look(self, in_flight: int, progress: int) -> Suspicion:
+    def check(self, in_flight: int, progress: int) -> Suspicion:
         """The judgement after another interval; ``progress`` counts answers and slices."""
         if not in_flight or progress != self._progress:
             self._progress = progress

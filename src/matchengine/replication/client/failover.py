@@ -109,7 +109,7 @@ class SessionDriver(Generic[C, T]):
     def moved_from(self, leader: str, hint: str) -> None:
         """A single call to ``leader`` has failed; ``hint`` is the address of another leader, if the node sent it."""
         if self._stream is not None and self.leader == leader:
-            self._look_again(hint)
+            self._search_again(hint)
 
     # --- the stream's side -----------------------------------------------------------------
 
@@ -122,19 +122,19 @@ class SessionDriver(Generic[C, T]):
         try:
             ticket, known, is_last = self.commands.answered(sequence, status, part)
         except MovedError:
-            self._look_again("")
+            self._search_again("")
         except MatchEngineError as error:
             self.end(error)
         else:
-            tell = self._owner.answered if is_last else self._owner.sliced
-            tell(ticket, response, known)
+            deliver = self._owner.answered if is_last else self._owner.sliced
+            deliver(ticket, response, known)
 
     def failed(self, stream: CommandStream, failure: CallFailure) -> None:
         """``stream`` has ended."""
         if stream is not self._stream:
             return
         if failure.may_retry:
-            self._look_again(failure.hint)
+            self._search_again(failure.hint)
         else:
             self.end(SessionRefusedError(failure.text))
 
@@ -150,7 +150,7 @@ class SessionDriver(Generic[C, T]):
             stream.cancel()
         return self._attempt
 
-    def _look_again(self, hint: str) -> None:
+    def _search_again(self, hint: str) -> None:
         self._search.hint(hint)
         attempt = self._turn()
 
@@ -180,11 +180,11 @@ class SessionDriver(Generic[C, T]):
     def _opened(self, result: Opened | CallFailure) -> None:
         if isinstance(result, CallFailure):
             if result.may_retry:
-                self._look_again(result.hint)
+                self._search_again(result.hint)
             else:
                 self.end(SessionRefusedError(f"session: {result.text}"))
         elif result.status == SessionStatus.ID_TAKEN:
-            self._look_again("")
+            self._search_again("")
         elif result.status != SessionStatus.OK:
             self.end(SessionRefusedError(f"session: {result.detail or status_name(result.status)}"))
         else:
@@ -197,27 +197,27 @@ class SessionDriver(Generic[C, T]):
         self.streams += 1
         self._stream = self._owner.open_stream(self.leader)
         self._stream.write()
-        self._watch(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress))
+        self._start_watchdog(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress))
 
     # --- silence ---------------------------------------------------------------------------
 
-    def _watch(self, attempt: int, timeout: ProgressTimeout) -> None:
+    def _start_watchdog(self, attempt: int, timeout: ProgressTimeout) -> None:
         """Leave a silent node that owes answers: at once if it no longer leads, otherwise after more time."""
 
-        def look() -> None:
+        def check() -> None:
             if self._attempt != attempt:
                 return
-            suspicion = timeout.look(self.commands.in_flight, self.commands.progress)
+            suspicion = timeout.check(self.commands.in_flight, self.commands.progress)
             if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self._search.is_on):
-                self._look_again("")
+                self._search_again("")
                 return
             if suspicion is Suspicion.SILENT:
                 self._search.begin(self._found_meanwhile)
             else:
                 self._search.stop()
-            self._cluster.later(ATTEMPT_S, look)
+            self._cluster.later(ATTEMPT_S, check)
 
-        self._cluster.later(ATTEMPT_S, look)
+        self._cluster.later(ATTEMPT_S, check)
 
     def _found_meanwhile(self, address: str) -> None:
         if address != self.leader:
@@ -228,30 +228,30 @@ class SessionDriver(Generic[C, T]):
     def _keep_alive(self, life: int, acknowledged: int) -> None:
         """Send a keep-alive whenever there was no answer for some time."""
 
-        def look() -> None:
+        def check() -> None:
             if self._life != life:
                 return
             if self.commands.acknowledged == acknowledged and self._stream is not None:
-                self._tell_alive()
+                self._send_keep_alive()
             self._keep_alive(life, self.commands.acknowledged)
 
-        self._cluster.later(KEEP_ALIVE_S, look)
+        self._cluster.later(KEEP_ALIVE_S, check)
 
-    def _tell_alive(self) -> None:
+    def _send_keep_alive(self) -> None:
         attempt = self._attempt
 
         def done(result: int | CallFailure) -> None:
             if self._attempt == attempt:
-                self._told_alive(result)
+                self._keep_alive_answered(result)
 
         self._cluster.keep_alive(self.leader, self.commands.session_id, done)
 
-    def _told_alive(self, result: int | CallFailure) -> None:
+    def _keep_alive_answered(self, result: int | CallFailure) -> None:
         if isinstance(result, CallFailure):
             # With waiting commands, their own timeout decides.  Without any, only this call shows that the node no
             # longer leads, and the session would expire at the new leader.
             if result.may_retry and not self.commands:
-                self._look_again(result.hint)
+                self._search_again(result.hint)
             return
         try:
             check_status(0, result)

@@ -25,23 +25,28 @@ SHORT_ROUND_S: Final = 1.0
 #: More rounds would not help a node that is slower than the cluster's clients (thesis, section 4.2.1).
 MOST_ROUNDS: Final = 10
 _PAUSE_S: Final = 0.05
-_TELL_S: Final = 1.0
+_PROGRESS_EVERY_S: Final = 1.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
 
 
 class Joining:
-    """Adds the node ``server_id`` at ``address``; ``tell`` gets lines about its progress."""
+    """Adds the node ``server_id`` at ``address``; ``on_progress`` gets lines about its progress."""
 
     def __init__(
-        self, admin: Admin, leader: str, server_id: str, address: str, tell: Callable[[str], object] = lambda _: None
+        self,
+        admin: Admin,
+        leader: str,
+        server_id: str,
+        address: str,
+        on_progress: Callable[[str], object] = lambda _: None,
     ) -> None:
         self._admin = admin
         self._leader = leader
         self._id = server_id
         self._address = address
-        self._tell = tell
+        self._on_progress = on_progress
         self._clock = asyncio.get_running_loop().time
-        self._told = ("", self._clock())
+        self._reported = ("", self._clock())
         self._members: dict[str, GetConfigurationResponse.Server] = {}
 
     async def join(self) -> int:
@@ -134,13 +139,13 @@ class Joining:
         try:
             await self._admin.remove_server(self._leader, self._id)
         except (grpc.aio.AioRpcError, MatchEngineError):
-            self._tell(f"{self._id} may still be a member; `matchengine member remove {self._id}` removes it")
+            self._on_progress(f"{self._id} may still be a member; `matchengine member remove {self._id}` removes it")
         else:
-            self._tell(f"{self._id} was removed again")
+            self._on_progress(f"{self._id} was removed again")
 
     def _report(self, line: str) -> None:
-        """Tell a new line, but not more than one in a second."""
-        before, at = self._told
-        if line != before and self._clock() - at >= _TELL_S:
-            self._told = (line, self._clock())
-            self._tell(line)
+        """Report a new line, but not more than one in a second."""
+        before, at = self._reported
+        if line != before and self._clock() - at >= _PROGRESS_EVERY_S:
+            self._reported = (line, self._clock())
+            self._on_progress(line)

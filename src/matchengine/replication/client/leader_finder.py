@@ -125,7 +125,7 @@ async def read_any(
     WrongClusterError if the nodes are not of the client's cluster.
     """
     clock = asyncio.get_running_loop().time
-    deadline, attempt, told = clock() + timeout_s, 0, ""
+    deadline, attempt, detail = clock() + timeout_s, 0, ""
     with waiting(addresses, channels.cluster):
         while True:
             address = addresses[attempt % len(addresses)]
@@ -135,9 +135,9 @@ async def read_any(
             except grpc.aio.AioRpcError as error:
                 await require_temporary(error, addresses, channels)
                 # An error that a running node reports says more than that another node is down.
-                told = told if is_silence(error) else str(error.details())
+                detail = detail if is_silence(error) else str(error.details())
                 if clock() >= deadline:
-                    why = told or await no_answer(addresses, channels)
+                    why = detail or await no_answer(addresses, channels)
                     raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
             else:
                 if not channels.cluster.has_answered:

@@ -47,7 +47,7 @@ class LeaderSearch:
 
     @property
     def known_addresses(self) -> tuple[str, ...]:
-        """Where it looks: the given addresses, and those that nodes have named."""
+        """Where it searches: the given addresses, and those that nodes have named."""
         return (*self.addresses, *self._hints)
 
     def stop(self) -> None:

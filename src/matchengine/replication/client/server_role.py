@@ -1,4 +1,4 @@
-"""The role that a node gives in its status, also where an older program gives it as text alone."""
+"""The role that a node gives in its status, also where an older version gives it as text alone."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class MemberRole(StrEnum):
     LEADER = "leader"
     #: It has stopped taking part, and still answers.
     SHUTDOWN = "shutdown"
-    #: One that this program does not know.
+    #: One that this version does not know.
     UNKNOWN = "unknown"
     NO_ANSWER = "no answer"
     #: A node of another cluster answers at the address.
@@ -35,7 +35,7 @@ _BY_TEXT: Final = {role.value: role for role in _BY_NUMBER.values()}
 
 
 def role_of(status: pb.StatusResponse) -> MemberRole:
-    """The node's role; UNKNOWN for one that this program does not know."""
+    """The node's role; UNKNOWN for one that this version does not know."""
     if status.server_role:
         return _BY_NUMBER.get(status.server_role, MemberRole.UNKNOWN)
     return role_in(status.role)

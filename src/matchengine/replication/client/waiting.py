@@ -24,11 +24,11 @@ class Contact(Protocol):
 def waiting(addresses: Sequence[str], cluster: Contact) -> Generator[None]:
     """Log one line if the block takes longer than a second, and ``cluster`` has not answered until then."""
 
-    def tell() -> None:
+    def log() -> None:
         if not cluster.has_answered:
             logger.info("waiting for the cluster at %(addresses)s", {"addresses": ", ".join(addresses)})
 
-    timer = None if cluster.has_answered else asyncio.get_running_loop().call_later(SILENT_S, tell)
+    timer = None if cluster.has_answered else asyncio.get_running_loop().call_later(SILENT_S, log)
     try:
         yield
     finally:

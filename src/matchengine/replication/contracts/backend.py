@@ -114,7 +114,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
 
 
 class Listener(Protocol):
-    """What the owner of a backend is told and asked, on the node's thread."""
+    """The callbacks of a backend's owner, on the node's thread."""
 
     def now_ns(self) -> int:
         """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  A backend has no other clock."""
@@ -167,8 +167,8 @@ class LocalReplica(Protocol):
         """Done with the applied index when it has reached ``index`` and the state machine can be read."""
         ...
 
-    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
-        """Run ``look()``, a long read of the state machine; done with the applied index and the result.
+    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``query()``, a long read of the state machine; done with the applied index and the result.
 
         BusyError while a snapshot replaces the state.
         """

@@ -40,7 +40,7 @@ def failure_metadata(reason: FailureReason, leader_address: str = "") -> tuple[t
 
 
 def read_reason(metadata: Iterable[tuple[str, str | bytes]] | None) -> FailureReason | None:
-    """The reason that a node gave; None for a failure of the transport, or a reason that only newer programs know."""
+    """The reason that a node gave; None for a failure of the transport, or a reason that only newer versions know."""
     return _REASONS.get(_value(metadata, REASON_KEY))
 
 

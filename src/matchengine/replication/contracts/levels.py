@@ -1,8 +1,8 @@
-"""Feature levels switch on replicated behaviour in a cluster whose members may run different program versions.
+"""Feature levels switch on replicated behaviour in a cluster whose members may run different versions.
 
 A cluster has two levels, which are part of the replicated state: one for what this library replicates around every
 state machine (sessions), and one for the user's state machine (:class:`contracts.state_machine.Leveled`).  Level 0 is
-the behaviour of programs from before feature levels.  An operator raises the levels when all members can execute the
+the behaviour of versions from before feature levels.  An operator raises the levels when all members can execute the
 new ones; they never rise automatically and never fall.  ``docs/levels.md`` lists the levels.
 """
 
@@ -27,7 +27,7 @@ COMPRESSED_COMMANDS: Final = 3
 KEYED_COMMANDS: Final = 4
 #: The cluster has an identity.
 CLUSTER_IDENTITY: Final = 4
-#: The highest library level that this program can execute.
+#: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 4
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
@@ -42,7 +42,7 @@ class Levels(msgspec.Struct, frozen=True):
     machine: int = 0
 
     def covers(self, other: Levels) -> bool:
-        """Whether a program with these newest levels can execute everything at ``other``."""
+        """Whether a version with these newest levels can execute everything at ``other``."""
         return self.library >= other.library and self.machine >= other.machine
 
     @classmethod
@@ -60,7 +60,7 @@ class Levels(msgspec.Struct, frozen=True):
         return Levels(max(self.library, other.library), max(self.machine, other.machine))
 
     def common(self, other: Levels) -> Levels:
-        """The lower level of each kind, which two programs can both execute."""
+        """The lower level of each kind, which two versions can both execute."""
         return Levels(min(self.library, other.library), min(self.machine, other.machine))
 
     def __str__(self) -> str:
@@ -85,7 +85,7 @@ class MemberLevels(msgspec.Struct, frozen=True):
 
 
 def newest_levels(machine: StateMachine) -> Levels:
-    """The highest levels that this program can execute with ``machine``."""
+    """The highest levels that this version can execute with ``machine``."""
     return Levels(NEWEST_LIBRARY_LEVEL, machine.newest_level if isinstance(machine, Leveled) else 0)
 
 

@@ -113,7 +113,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
         return (data[start : start + _CHUNK_BYTES] for start in range(0, len(data), _CHUNK_BYTES))
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Take all fields from a snapshot; one that the snapshot's older program did not have gets its default."""
+        """Take all fields from a snapshot; one that the snapshot's older version did not have gets its default."""
         restored = codec_of(type(self)).state_in(b"".join(chunks))
         for name in self.__struct_fields__:
             setattr(self, name, getattr(restored, name))

@@ -107,12 +107,12 @@ class Leveled(Protocol):
     """A state machine whose commands differ between versions of its program.
 
     ``apply`` finds the cluster's level for the machine in ``entry.level`` and must behave at each level as the
-    first program with that level did.
+    first version with that level did.
     """
 
     @property
     def newest_level(self) -> int:
-        """The highest level that this program can execute; a machine without the attribute has level 0."""
+        """The highest level that this version can execute; a machine without the attribute has level 0."""
         ...
 
 

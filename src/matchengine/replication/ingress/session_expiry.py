@@ -1,4 +1,4 @@
-"""Which sessions are idle, which entry ends them, and which have ended since the last look.
+"""Which sessions are idle, which entry ends them, and which have ended since the last poll.
 
 The leader finds idle sessions by its own clock.  Its entry names them with their last entries, so that a session that
 was used meanwhile stays open.
@@ -12,16 +12,16 @@ from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import (
     Ending,
     EndReason,
-    IdleWatch,
+    IdleTracker,
     SessionMachine,
     expire_envelope,
     expire_sessions_envelope,
 )
 
-#: Looks in the time after which a session is idle, and the longest time between two looks.
-_LOOKS: Final = 10
+#: Polls in the time after which a session is idle, and the longest time between two polls.
+_POLLS: Final = 10
 _MAX_INTERVAL_NS: Final = 5_000_000_000
-#: Looks that are further apart than so many intervals were kept apart by a pause of the process.
+#: Polls that are further apart than so many intervals were kept apart by a pause of the process.
 _MAX_GAP: Final = 2
 
 
@@ -34,18 +34,18 @@ class SessionExpiry:
     def __init__(self, machine: SessionMachine, idle_ns: int) -> None:
         self._machine = machine
         self._idle_ns = idle_ns
-        self._watch = IdleWatch()
+        self._tracker = IdleTracker()
         self._reported = 0
         #: How often to call :meth:`expire`.
-        self.interval_ns = min(idle_ns // _LOOKS, _MAX_INTERVAL_NS)
-        self._looked_ns = 0
+        self.interval_ns = min(idle_ns // _POLLS, _MAX_INTERVAL_NS)
+        self._polled_ns = 0
         self._awake_ns = 0
         #: How many sessions :meth:`new_endings` has returned, by the reason.
         self.ended = dict.fromkeys(EndReason, 0)
 
     def leadership_changed(self) -> None:
         """Give every session its whole time again: while there was no leader, clients could not be heard."""
-        self._watch.forget()
+        self._tracker.forget()
 
     def expire(self, now_ns: int, wall_ns: int) -> bytes | None:
         """Leader only: the entry that ends the idle sessions, or None if there are none.
@@ -56,23 +56,23 @@ class SessionExpiry:
         if not machine.has_session_rules:
             return expire_envelope(self._idle_ns) if machine.has_idle_sessions(self._idle_ns, wall_ns) else None
         awake_ns = self._awake(now_ns)
-        self._watch.look(machine.last_entries(), awake_ns)
-        idle = self._watch.idle(self._idle_ns, awake_ns)
+        self._tracker.observe(machine.last_entries(), awake_ns)
+        idle = self._tracker.idle(self._idle_ns, awake_ns)
         return expire_sessions_envelope(idle) if idle else None
 
     def idle_times_ns(self, now_ns: int) -> dict[int, float]:
         """Leader only: for how long each session has been idle, by its id, since this node leads."""
         awake_ns = self._awake(now_ns)
-        self._watch.look(self._machine.last_entries(), awake_ns)
-        return self._watch.idle_times(awake_ns)
+        self._tracker.observe(self._machine.last_entries(), awake_ns)
+        return self._tracker.idle_times(awake_ns)
 
     def _awake(self, now_ns: int) -> int:
         """The time at ``now_ns`` by a clock that stands still while this process does.
 
         After a pause of a whole cluster, its leader goes on, and looks for idle sessions before any client is heard.
         """
-        self._awake_ns += min(now_ns - self._looked_ns, _MAX_GAP * self.interval_ns)
-        self._looked_ns = now_ns
+        self._awake_ns += min(now_ns - self._polled_ns, _MAX_GAP * self.interval_ns)
+        self._polled_ns = now_ns
         return self._awake_ns
 
     def begin_reports_after(self, index: Index) -> None:

@@ -51,10 +51,10 @@ class _Begun(NamedTuple):
     entries: tuple[Entry, ...]
 
 
-class _Look(NamedTuple):
+class _Query(NamedTuple):
     """An examination; ``behind`` is the last entry that was waiting before it."""
 
-    look: Callable[[], Any]
+    query: Callable[[], Any]
     done: Settle[Any]
     behind: Index = 0
 
@@ -92,13 +92,13 @@ class Applier:
         self._on_error = on_error
         self._on_more = on_more
         self._on_due = on_due
-        self._due_told = False
+        self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
         #: Set between the end of a long command and the next call of :meth:`go_on`.
         self._pausing = False
         self._more_asked = False
-        self._looks: deque[_Look] = deque()
+        self._queries: deque[_Query] = deque()
         self._reads = WaitingReads()
         #: Whether the worker is getting the memory for the next snapshot, and whether it has done so.
         self._warming = False
@@ -129,10 +129,10 @@ class Applier:
         self._stopped = True
         self._queue.clear()
         self._begun = None
-        looks = [look.done for look in self._looks]
-        waiting: list[Settle[Any]] = [*self._served, *self._asked, *self._examiners.values(), *looks]
+        queries = [query.done for query in self._queries]
+        waiting: list[Settle[Any]] = [*self._served, *self._asked, *self._examiners.values(), *queries]
         self._asked, self._served, self._examiners = [], [], {}
-        self._looks.clear()
+        self._queries.clear()
         for done in waiting:
             done(Failure(error))
         self._reads.fail(Failure(error))
@@ -238,12 +238,12 @@ class Applier:
 
     def _passed(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
         self._note(entries)
-        self._tell_applied(entries, results)
-        while self._looks and self._begun is None and self._looks[0].behind <= self.applied:
-            self._examine(self._looks.popleft())
+        self._report_applied(entries, results)
+        while self._queries and self._begun is None and self._queries[0].behind <= self.applied:
+            self._examine(self._queries.popleft())
         self._snapshot_if_due()
 
-    def _tell_applied(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
+    def _report_applied(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
         self._on_applied(entries, results, self.applied)
         if self.is_readable:  # otherwise reads would see a half-executed command
             self._reads.release(self.applied)
@@ -277,33 +277,33 @@ class Applier:
         """The highest index that a read waits for, or 0."""
         return self._reads.furthest
 
-    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
-        """Run ``look()`` on the worker; done with the applied index and the result.  Entries wait meanwhile."""
+    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``query()`` on the worker; done with the applied index and the result.  Entries wait meanwhile."""
         if self.restoring:
             done(Failure(_being_replaced()))
         elif self._queue:
             # Behind all entries that wait already, or each batch of them would wait for readers who take turns.
-            self._looks.append(_Look(look, done, self._queue[-1][-1].index))
+            self._queries.append(_Query(query, done, self._queue[-1][-1].index))
         elif self._begun is not None:
-            self._looks.append(_Look(look, done))
+            self._queries.append(_Query(query, done))
         else:
-            self._examine(_Look(look, done))
+            self._examine(_Query(query, done))
 
-    def _examine(self, asked: _Look) -> None:
+    def _examine(self, asked: _Query) -> None:
         number, index = next(self._examinations), self.applied
         self._examiners[number] = asked.done
 
-        def looked(found: object) -> None:
+        def answered(found: object) -> None:
             if self._examiners.pop(number, None) is not None:
                 asked.done(found if isinstance(found, Failure) else (index, found))
                 self._ask_for_more()
 
-        self._worker.run(asked.look, looked)
+        self._worker.run(asked.query, answered)
 
     # --- taking a snapshot -----------------------------------------------------------------
 
     @property
-    def has_news(self) -> bool:
+    def has_new_entries(self) -> bool:
         """Whether anything was applied since the last snapshot."""
         return self._entries_since_snapshot > 0
 
@@ -311,7 +311,7 @@ class Applier:
         """Take a snapshot as soon as possible; during a restore, done with the index of the restored one."""
         if self.restoring:
             self._asked.append(done)
-        elif not self.has_news:
+        elif not self.has_new_entries:
             done(Failure(NothingNewError()))
         else:
             self.capture(done)
@@ -326,8 +326,8 @@ class Applier:
         due = self._entries_since_snapshot >= entries * part or self._bytes_since_snapshot >= self._due_bytes * part
         if self._asked or (due and self._on_due is None):
             self._begin_snapshot()
-        elif due and self._on_due is not None and not self._due_told:
-            self._due_told = True
+        elif due and self._on_due is not None and not self._is_due_reported:
+            self._is_due_reported = True
             self._on_due()
 
     def _begin_snapshot(self) -> None:
@@ -393,8 +393,8 @@ class Applier:
         """Replace the state by a durable snapshot; it contains all waiting entries, which are dropped."""
         self._queue.clear()
         self._begun = None
-        while self._looks:
-            self._looks.popleft().done(Failure(_being_replaced()))
+        while self._queries:
+            self._queries.popleft().done(Failure(_being_replaced()))
         self._start_restore(meta)
 
     def _start_restore(self, meta: SnapshotMeta) -> None:
@@ -410,7 +410,7 @@ class Applier:
             self._stand_at(meta)
             if self._on_due is None:
                 self._answer_asked(meta)
-            self._tell_applied((), ())
+            self._report_applied((), ())
             self._ask_for_more()
             self._snapshot_if_due()  # may have been requested during the restore
 
@@ -434,7 +434,7 @@ class Applier:
 
     def _start_counting(self) -> None:
         self._entries_since_snapshot = self._bytes_since_snapshot = 0
-        self._due_told = False
+        self._is_due_reported = False
 
 
 def _with_gaps(entries: tuple[Entry, ...], commands: list[Entry], results: Iterable[bytes]) -> Iterable[bytes]:

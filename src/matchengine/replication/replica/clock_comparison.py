@@ -21,7 +21,7 @@ MAX_OFFSET_NS: Final = 1_000_000_000
 
 
 class ClockReading(msgspec.Struct, frozen=True):
-    """A voter told ``time_ns`` between ``asked_ns`` and ``answered_ns`` of the steady clock."""
+    """A voter reported ``time_ns`` between ``asked_ns`` and ``answered_ns`` of the steady clock."""
 
     time_ns: int
     asked_ns: int
@@ -56,7 +56,7 @@ def compare_clocks(
     # A leader reaches a majority, so this costs no availability; and a node that was alone has not been confirmed.
     if not is_quorum({own_id, *answers}, voters):
         return None
-    known = {voter: told.base_near(own_base_ns) for voter in voters if (told := answers.get(voter)) is not None}
+    known = {voter: reading.base_near(own_base_ns) for voter in voters if (reading := answers.get(voter)) is not None}
     if own_id in voters:
         known[own_id] = own_base_ns
     bases = sorted(known.values()) or [own_base_ns]

@@ -62,7 +62,7 @@ async def require_level(node: RaftNode, what: str, *, library: int = 0, machine:
         return
     raise RefusedError(
         f"{what}: this needs feature level {needed}, and the cluster is at {active}; "
-        "`matchengine cluster upgrade` raises it once every member runs a program that is new enough"
+        "`matchengine cluster upgrade` raises it once every member runs a version that is new enough"
     )
 
 

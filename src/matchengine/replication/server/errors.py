@@ -63,7 +63,7 @@ _CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason
 
 
 def failure_of(error: MatchEngineError) -> FailureStatus:
-    """What a client is told about ``error``; an error of an unknown class has an unknown outcome."""
+    """What a client receives for ``error``; an error of an unknown class has an unknown outcome."""
     if isinstance(error, NotLeaderError):
         reason = FailureReason.NOT_LEADER if error.leader_address else FailureReason.NO_QUORUM
         return FailureStatus(grpc.StatusCode.UNAVAILABLE, reason, str(error), error.leader_address)

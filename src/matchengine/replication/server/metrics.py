@@ -61,7 +61,7 @@ class MetricsPage:
 
     async def make(self) -> bytes:
         """A new page."""
-        families = await self._directory.look()
+        families = await self._directory.probe()
         status = await self._node.status()
         is_readable = await self._is_readable()
         families += self._process.collect()
@@ -97,23 +97,23 @@ class _Families(Collector):
 
 
 class _Directory:
-    """Looks at the node's directory on a thread, and at one time only, because the disk may hang."""
+    """Probes the node's directory on a thread, one probe at a time, because the disk may hang."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._look: asyncio.Future[tuple[int, int]] | None = None
+        self._probe: asyncio.Future[tuple[int, int]] | None = None
 
-    async def look(self) -> list[Metric]:
+    async def probe(self) -> list[Metric]:
         """Bytes of the directory and free bytes; nothing from a disk that does not answer."""
-        if self._look is None:
-            self._look = asyncio.ensure_future(asyncio.to_thread(_sizes, self._path))
-        done, _ = await asyncio.wait([self._look], timeout=_TIMEOUT_S)
+        if self._probe is None:
+            self._probe = asyncio.ensure_future(asyncio.to_thread(_sizes, self._path))
+        done, _ = await asyncio.wait([self._probe], timeout=_TIMEOUT_S)
         if not done:
             return []
-        look, self._look = self._look, None
-        if look.exception() is not None:
+        probe, self._probe = self._probe, None
+        if probe.exception() is not None:
             return []
-        used, free = look.result()
+        used, free = probe.result()
         return [
             _family("data_bytes", "Disk space that the node's directory takes.", used),
             _family("disk_free_bytes", "Disk space that is left for the node's directory.", free),

@@ -207,7 +207,7 @@ _CLOSED: Final = (
 
 
 async def end_idle_sessions(node: RaftNode, expiry: SessionExpiry) -> None:
-    """Look at the sessions again and again, until cancelled."""
+    """Poll the sessions, until cancelled."""
     with contextlib.suppress(MatchEngineError):  # the node stops already
         expiry.begin_reports_after((await node.status()).last_index)
     while True:
@@ -215,7 +215,7 @@ async def end_idle_sessions(node: RaftNode, expiry: SessionExpiry) -> None:
         if node.machine_is_readable:  # an entry that is executed in part may end more sessions
             log_endings(expiry)
         if node.is_leader and (envelope := expiry.expire(time.monotonic_ns(), time.time_ns())):
-            with contextlib.suppress(MatchEngineError):  # the sessions are still idle at the next look
+            with contextlib.suppress(MatchEngineError):  # the sessions are still idle at the next poll
                 await node.propose_envelope(envelope)
 
 

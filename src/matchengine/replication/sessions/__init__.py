@@ -34,7 +34,7 @@ from matchengine.replication.sessions.envelopes import (
     raise_levels_envelope,
 )
 from matchengine.replication.sessions.gathered import COMMAND_ROW, commands_envelope, split_answers
-from matchengine.replication.sessions.idle import IdleWatch
+from matchengine.replication.sessions.idle import IdleTracker
 from matchengine.replication.sessions.machine import SessionInfo, SessionMachine
 from matchengine.replication.sessions.table import LIMITS, SessionLimits
 
@@ -51,7 +51,7 @@ __all__ = [
     "EndReason",
     "Ending",
     "EnvelopeKind",
-    "IdleWatch",
+    "IdleTracker",
     "LastEntry",
     "SessionAnswer",
     "SessionCommand",

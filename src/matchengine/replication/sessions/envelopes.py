@@ -21,7 +21,7 @@ COMMANDS carries the commands of several sessions, from library level 2 on; see 
 COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`util.compression`.
 From library level 4 on, a command of any kind may have an idempotency key; see :mod:`sessions.keyed`.
 
-RAISE_LEVELS is the only envelope of version 2, so that a program from before feature levels stops at it instead of
+RAISE_LEVELS is the only envelope of version 2, so that a version from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
 are never lowered; the answer's payload has both as they are afterwards (see :data:`LEVELS`).  From library level 4 on,
 its ``session`` is a random number, which becomes the identity of a cluster that has none.

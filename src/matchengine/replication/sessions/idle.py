@@ -11,7 +11,7 @@ from matchengine.replication.sessions.envelopes import LastEntry
 MAX_EXPIRED_AT_ONCE: Final = 1024
 
 
-class IdleWatch:
+class IdleTracker:
     """When one leader first saw the last entry of each session; the unit of time is the caller's.
 
     A session counts as idle since then.  A new leader begins to count anew: while there was no leader, clients could
@@ -25,7 +25,7 @@ class IdleWatch:
         """Begin to count anew, as a new leader must."""
         self._seen.clear()
 
-    def look(self, entries: Iterable[LastEntry], now: float) -> None:
+    def observe(self, entries: Iterable[LastEntry], now: float) -> None:
         """Note the last entries as they are ``now``."""
         before = self._seen
         self._seen = {}

@@ -80,7 +80,7 @@ class SessionMachine:
         self._first_answers = FirstAnswers(self.limits)
         #: The cluster's feature levels as of the last entry.
         self.levels = Levels()
-        #: The highest levels that this program can execute.
+        #: The highest levels that this version can execute.
         self.newest_levels = newest_levels(inner)
         self._identity = 0
         #: Called when the cluster has got its identity, on the thread that applies or restores.
@@ -136,7 +136,7 @@ class SessionMachine:
         if not self._table.is_full_with(len(session.answers), session.answer_bytes) or sequence <= session.last:
             return SESSION_OK
         if acknowledged <= session.acknowledged:
-            return SessionStatus.SESSION_FULL  # without a look at every answer, for clients that repeat it at once
+            return SessionStatus.SESSION_FULL  # without reading every answer, for clients that repeat it at once
         full = self._table.is_full_with(*session.held_beyond(acknowledged))
         return SessionStatus.SESSION_FULL if full else SessionStatus.OK
 
@@ -299,8 +299,8 @@ class SessionMachine:
         if not self.newest_levels.covers(levels):
             # To go on would mean to execute the following entries by older rules than the other replicas.
             raise NewerVersionError(
-                f"{what}: the cluster's feature level is {levels}, this program executes up to {self.newest_levels}; "
-                "start this node with the newer program"
+                f"{what}: the cluster's feature level is {levels}, this version executes up to {self.newest_levels}; "
+                "start this node with the newer version"
             )
 
     def _open(self, session_id: int, raw_name: bytes, index: int) -> Answer:

@@ -28,7 +28,7 @@ _FRAME_END: Final = 4
 _FRAME_ENDING: Final = 5
 _FRAME_FIRST_ANSWER: Final = 6
 _MAX_FRAME: Final = 64 * 1024 * 1024
-#: At level 0 a snapshot has the format of programs from before feature levels, so that they can read it.
+#: At level 0 a snapshot has the format of versions from before feature levels, so that they can read it.
 _MAGIC: Final = b"MESS\x01"
 _LEVELED_MAGIC: Final = b"MESS\x02"
 _U64: Final = Struct("<Q")

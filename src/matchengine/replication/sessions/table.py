@@ -23,7 +23,7 @@ class SessionLimits(msgspec.Struct, frozen=True):
     #: What all sessions may hold together.  At library level 0 a session may hold one answer beyond it.  From level 1
     #: on, sessions that hold more than :attr:`allowance` are closed to make room.
     answer_bytes: int = 128 * 1024 * 1024
-    #: From level 1 on: one client name, as that of a program in a loop, cannot take all sessions.
+    #: From level 1 on: one client name, as that of a client in a loop, cannot take all sessions.
     sessions_per_name: int = 1024
     #: From level 1 on: how many ended sessions are remembered, with the reason.
     endings: int = 4096

@@ -128,5 +128,5 @@ def _header_in(path: Path, line: bytes) -> BackupHeader:
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ValueError(f"{path}: not a backup: {error}") from error
     if header.format != FORMAT or min(header.index, header.term) < 1:
-        raise ValueError(f"{path}: not a backup that this program reads: its format is {header.format!r}")
+        raise ValueError(f"{path}: not a backup that this version reads: its format is {header.format!r}")
     return header

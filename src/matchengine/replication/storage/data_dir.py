@@ -122,7 +122,7 @@ class DataDir:
         return cls(fs, path, handle, found)
 
     def complete(self) -> None:
-        """Mark the directory complete: all files exist and are durable.  Older programs refuse it from now on."""
+        """Mark the directory complete: all files exist and are durable.  Older versions refuse it from now on."""
         self._change(format=FORMAT_VERSION, complete=True)
 
     @property
@@ -235,8 +235,8 @@ def _claim(fs: FileSystem, path: Path, owner: _NodeFile) -> _NodeFile:
 def _check_format(file: Path, found: _NodeFile) -> None:
     if not _FIRST_VERSION <= found.format <= FORMAT_VERSION:
         raise DataDirError(
-            f"{file}: format version {found.format}, this program reads {_FIRST_VERSION} to {FORMAT_VERSION}; "
-            "use the program that wrote it, or choose an empty directory"
+            f"{file}: format version {found.format}, this version reads {_FIRST_VERSION} to {FORMAT_VERSION}; "
+            "use the version that wrote it, or choose an empty directory"
         )
     if (found.complete is None) is not (found.format == _FIRST_VERSION):
         raise DataDirError(

@@ -206,13 +206,13 @@ class Fuse:
 
     def __init__(self) -> None:
         self._blown: StorageError | None = None
-        self._watcher: Callable[[StorageError], None] = lambda _error: None
+        self._on_failure: Callable[[StorageError], None] = lambda _error: None
 
-    def watch(self, watcher: Callable[[StorageError], None]) -> None:
-        """Call ``watcher`` with the first failure, on the thread that hits it, or now if it has already happened."""
-        self._watcher = watcher
+    def watch(self, on_failure: Callable[[StorageError], None]) -> None:
+        """Call ``on_failure`` with the first failure, on the thread that hits it, or now if it has already happened."""
+        self._on_failure = on_failure
         if self._blown is not None:
-            watcher(self._blown)
+            on_failure(self._blown)
 
     @property
     def is_blown(self) -> bool:
@@ -229,7 +229,7 @@ class Fuse:
         """Record the first failure; later ones are ignored."""
         if self._blown is None:
             self._blown = failure
-            self._watcher(failure)
+            self._on_failure(failure)
 
 
 class _Step:

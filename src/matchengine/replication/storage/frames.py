@@ -88,7 +88,7 @@ def decode_segment_header(data: bytes) -> tuple[Index, int, int]:
     if magic != _SEGMENT_MAGIC or checksum != extend(0, data[: _SEGMENT.size - 8]):
         raise FormatError("the segment's header is damaged")
     if not 1 <= version <= FORMAT_VERSION:
-        raise FormatError(f"the segment has format version {version}, this program reads 1 to {FORMAT_VERSION}")
+        raise FormatError(f"the segment has format version {version}, this version reads 1 to {FORMAT_VERSION}")
     return first, salt, version
 
 

@@ -53,7 +53,7 @@ class LogEnd:
         self.index: Index = 0
         self.term: Term = 0
         self._handle: int | None = None
-        #: A record that was not loaded is ignored: an older program may have continued after an interrupted upgrade.
+        #: A record that was not loaded is ignored: an older version may have continued after an interrupted upgrade.
         self._exists = False
         self._slot = 0
         self._unsynced = 0
@@ -127,7 +127,7 @@ class LogEnd:
         if version != FORMAT_VERSION:
             raise CorruptionError(
                 f"{self.path}, offset {start}: the record has format version {version}, "
-                f"this program reads {FORMAT_VERSION}; use the program that wrote it"
+                f"this version reads {FORMAT_VERSION}; use the version that wrote it"
             )
         return index, term
 

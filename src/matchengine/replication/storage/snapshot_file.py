@@ -86,7 +86,7 @@ class SnapshotReader:
         if magic != _MAGIC:
             raise self._corruption("not a snapshot")
         if version != FORMAT_VERSION:
-            raise self._corruption(f"format version {version}, this program reads {FORMAT_VERSION}")
+            raise self._corruption(f"format version {version}, this version reads {FORMAT_VERSION}")
         if size > _META_BYTES_LIMIT:
             raise self._corruption(f"{size} bytes of meta data")
         encoded = self._take(size)

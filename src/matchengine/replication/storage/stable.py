@@ -65,7 +65,7 @@ class StableFile:
         if version != FORMAT_VERSION:
             raise CorruptionError(
                 f"{self._path}, offset 0: the record has format version {version}, "
-                f"this program reads {FORMAT_VERSION}; {_REMEDY}"
+                f"this version reads {FORMAT_VERSION}; {_REMEDY}"
             )
         return HardState(term, vote.decode("utf-8", "surrogateescape"))
 

@@ -54,7 +54,7 @@ class Appender:
         self._sent: deque[Pending] = deque()
         self._more = asyncio.Event()
         self._stream: Any = None
-        self._watch: asyncio.TimerHandle | None = None
+        self._deadline_timer: asyncio.TimerHandle | None = None
         #: The loop's time of the last answer.
         self._answered_at = loop.time()
         self._task = loop.create_task(self._run())
@@ -71,15 +71,15 @@ class Appender:
             return
         self._unsent.append(pending)
         self._more.set()
-        if self._watch is None:
-            self._watch = self._loop.call_at(pending.sent_at + self._deadline_s, self._check_oldest)
+        if self._deadline_timer is None:
+            self._deadline_timer = self._loop.call_at(pending.sent_at + self._deadline_s, self._check_oldest)
 
     async def close(self) -> None:
         """End the stream and report all waiting requests as unanswered."""
         self._task.cancel()
         await asyncio.wait((self._task,))
-        if self._watch is not None:
-            self._watch.cancel()
+        if self._deadline_timer is not None:
+            self._deadline_timer.cancel()
         self._give_up()
 
     async def _run(self) -> None:
@@ -148,9 +148,9 @@ class Appender:
         before, self._answered_at = self._answered_at, self._loop.time()
         self._sent.popleft().answered(response)
         # The timer would wake an idle process for nothing.  On a busy stream, one timer serves many requests.
-        if self._answered_at - before > _QUIET_S and self._watch is not None and self.idle:
-            self._watch.cancel()
-            self._watch = None
+        if self._answered_at - before > _QUIET_S and self._deadline_timer is not None and self.idle:
+            self._deadline_timer.cancel()
+            self._deadline_timer = None
 
     def _give_up(self) -> None:
         waiting = [*self._sent, *self._unsent]
@@ -161,7 +161,7 @@ class Appender:
 
     def _check_oldest(self) -> None:
         """End the stream if its oldest request is overdue; single requests have a deadline in gRPC."""
-        self._watch = None
+        self._deadline_timer = None
         if self.idle:
             return
         due = max((self._sent or self._unsent)[0].sent_at, self._answered_at) + self._deadline_s
@@ -169,4 +169,4 @@ class Appender:
             if self._stream is not None:
                 self._stream.cancel()
             due = self._loop.time() + self._deadline_s
-        self._watch = self._loop.call_at(due, self._check_oldest)
+        self._deadline_timer = self._loop.call_at(due, self._check_oldest)

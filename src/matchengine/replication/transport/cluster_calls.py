@@ -1,6 +1,6 @@
 """A call names the cluster for which it is meant, and nodes of other clusters refuse it.
 
-The name is in the metadata of gRPC, which HashiCorp's nodes and older programs ignore.  Calls without it are served.
+The name is in the metadata of gRPC, which HashiCorp's nodes and older versions ignore.  Calls without it are served.
 """
 
 from __future__ import annotations

@@ -75,14 +75,14 @@ class Reachability:
         self._timeout_s = timeout_s
         self._clock = clock
         self._silent_since: float | None = None
-        self._told_at: float | None = None
+        self._logged_at: float | None = None
 
     def answered(self) -> None:
         """The peer has answered a call."""
-        if self._told_at is not None and self._silent_since is not None:
+        if self._logged_at is not None and self._silent_since is not None:
             text = "peer %(peer)s at %(address)s answers again after %(seconds).1f s"
             _logger.info(text, {**self._peer, "seconds": self._clock() - self._silent_since})
-        self._silent_since = self._told_at = None
+        self._silent_since = self._logged_at = None
 
     def failed(self, reason: str) -> None:
         """A call ended without an answer, for ``reason``."""
@@ -90,7 +90,7 @@ class Reachability:
         if self._silent_since is None:
             self._silent_since = now
         silent_s = now - self._silent_since
-        if silent_s >= self._timeout_s and (self._told_at is None or now - self._told_at >= _REMIND_S):
-            self._told_at = now
+        if silent_s >= self._timeout_s and (self._logged_at is None or now - self._logged_at >= _REMIND_S):
+            self._logged_at = now
             text = "peer %(peer)s at %(address)s has not answered for %(seconds).1f s: %(reason)s"
             _logger.warning(text, {**self._peer, "seconds": silent_s, "reason": reason})

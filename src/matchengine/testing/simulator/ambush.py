@@ -129,10 +129,10 @@ class Ambushes:
     def _strike(self, moment: Moment, host: Host, deed: Deed, chance: Chance) -> None:
         if not self._faults.are_on:
             return
-        told = deed(host, chance)
-        if told:
+        description = deed(host, chance)
+        if description:
             self._world.count("ambushes")
-            self._world.note(WORLD, f"ambush, as {moment.value}: {_name(deed)}: {told}")
+            self._world.note(WORLD, f"ambush, as {moment.value}: {_name(deed)}: {description}")
 
     # --- what is done ----------------------------------------------------------------------
 

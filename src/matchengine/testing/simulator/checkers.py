@@ -95,7 +95,7 @@ class Checkers:
 
     def started(self, process: SimulatedProcess, restored: Restored) -> None:
         """``process`` has read ``restored`` from its disk."""
-        self._tell("started", process, restored)
+        self._notify("started", process, restored)
         self.seen.claims[process.id] = Claims(restored)
         self.seen.vote(process.id, restored.hard_state)
         view = process.view = View()
@@ -103,7 +103,7 @@ class Checkers:
 
     def imagined(self, process: SimulatedProcess, restored: Restored) -> None:
         """``process`` would find ``restored`` if the power went now."""
-        self._tell("imagined", process, restored)
+        self._notify("imagined", process, restored)
 
     def ended(self, process: SimulatedProcess) -> None:
         """``process`` has ended."""
@@ -119,11 +119,11 @@ class Checkers:
         """The node has stopped itself; what a checker has found in the state machine is behind its stop."""
         if isinstance(error, InvariantError):
             raise error
-        self._tell("stopped", process, error)
+        self._notify("stopped", process, error)
 
     def refused(self, host: ProcessHost, error: StorageError) -> None:
         """The node would not start on what it found."""
-        self._tell("refused", host, error)
+        self._notify("refused", host, error)
         if host.is_damaged:
             host.damaged = str(error)
 
@@ -157,13 +157,13 @@ class Checkers:
             claims.written(write)
             if write.hard_state is not None:
                 self.seen.vote(process.id, write.hard_state)
-                self._tell("voted", process, write.hard_state)
+                self._notify("voted", process, write.hard_state)
         if any(write.hard_state is not None for write in writes):
-            self._tell("saved", process)
+            self._notify("saved", process)
 
     # --- the core --------------------------------------------------------------------------
 
-    def look(self, process: SimulatedProcess) -> None:
+    def check(self, process: SimulatedProcess) -> None:
         """Check ``process`` after an event."""
         view = process.view
         if view is None:
@@ -233,23 +233,23 @@ class Checkers:
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """The machine inside the sessions has executed a command."""
-        self._tell("executed", process, entry, answer)
+        self._notify("executed", process, entry, answer)
 
     def asked(self, process: SimulatedProcess, command: SessionCommand) -> None:
         """A client wants ``process`` to replicate a command."""
-        self._tell("asked", process, command)
+        self._notify("asked", process, command)
 
     def proposed(self, process: SimulatedProcess, data: bytes) -> None:
         """``process`` proposes an entry with commands of clients."""
-        self._tell("proposed", process, data)
+        self._notify("proposed", process, data)
 
     def settled(self, process: SimulatedProcess) -> None:
         """``process`` has applied all that there is, and nothing happens any more."""
-        self._tell("settled", process)
+        self._notify("settled", process)
 
     def restored(self, process: SimulatedProcess) -> None:
         """The state of ``process`` was replaced by a snapshot's."""
-        self._tell("restored", process)
+        self._notify("restored", process)
 
     # --- the clients -----------------------------------------------------------------------
 
@@ -261,28 +261,28 @@ class Checkers:
         """A client has the answer to a command."""
         self.context.count("acknowledged")
         self.context.count("gathered", answer.place > 0)
-        self._tell("acknowledged", client, ticket, sequence, answer)
+        self._notify("acknowledged", client, ticket, sequence, answer)
         self._acknowledged = max(self._acknowledged, answer.value)
 
     def read(self, client: SimulatedClient, node: str, query: int, known: Index, index: Index, answer: object) -> None:
         """A client has the answer to a read that began when ``known`` was the newest index of which a client knew."""
         self.context.count("reads")
-        self._tell("read", client, node, query, known, index, answer)
+        self._notify("read", client, node, query, known, index, answer)
         self._acknowledged = max(self._acknowledged, index)
 
     def confirmed(self, process: SimulatedProcess, begun: tuple[Term, int]) -> None:
         """A leader gives an index for a read; ``begun``: its term and the number of requests when the read began."""
-        self._tell("confirmed", process, begun)
+        self._notify("confirmed", process, begun)
 
     def over(self, client: SimulatedClient, error: MatchEngineError) -> None:
         """A client's session has ended."""
         self.context.count("sessions over")
-        self._tell("over", client, error)
+        self._notify("over", client, error)
 
     def issued(self, client: SimulatedClient, command: bytes) -> None:
         """A client is about to send a command."""
-        self._tell("issued", client, command)
+        self._notify("issued", client, command)
 
-    def _tell(self, hook: str, *args: Any) -> None:
+    def _notify(self, hook: str, *args: Any) -> None:
         for listener in self._hooks[hook]:
             listener(*args)

@@ -322,7 +322,7 @@ class Faults:
         return host.roll_back()
 
     def _upgrade(self, chance: Chance) -> str:
-        """End a process of an older program, and start today's program on its files, perhaps with interruptions."""
+        """End a process of an older version, and start today's version on its files, perhaps with interruptions."""
         host = self._victim(chance)
         if host is None or host.is_damaged:
             return ""
@@ -331,8 +331,8 @@ class Faults:
             (chance.choice(_ENDS), chance.randrange(1, _STARTING_CALLS)) for _ in range(chance.choice((0, 1, 1, 2)))
         ]
         host.upgrade(upsets)
-        told = "".join(f", {end.value} at its {calls}. call" for end, calls in upsets)
-        return f"{ending}; a newer program starts on its files{told}"
+        description = "".join(f", {end.value} at its {calls}. call" for end, calls in upsets)
+        return f"{ending}; a newer version starts on its files{description}"
 
     def _wipe(self, chance: Chance) -> str:
         host = self._victim(chance)

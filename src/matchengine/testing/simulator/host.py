@@ -99,7 +99,7 @@ class Host:
     # --- beginning -------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the program, unless it runs or the directory is past help."""
+        """Start the process, unless it runs or the directory is past help."""
         if self.process is not None or self.damaged:
             return
         self.disk.repair_for_start()
@@ -124,7 +124,7 @@ class Host:
             self._context.traps.comes(Moment.STARTED, self.id)
 
     def _meet_old_files(self) -> None:
-        """If the last program was an older one, give the files the form in which it has written them.
+        """If the last version was an older one, give the files the form in which it has written them.
 
         A damaged log stays what it is: the old format tells damage from a torn write less well.
         """
@@ -176,9 +176,9 @@ class Host:
     def lose_something(self) -> str:
         """Kill the process and remove a part of its files: a start must refuse them, or have all it acknowledged."""
         self.end_soon(End.KILLED, 0)
-        told = self.disk.lose_something()
-        self.is_damaged |= bool(told)
-        return told
+        description = self.disk.lose_something()
+        self.is_damaged |= bool(description)
+        return description
 
     def wipe(self, *, founds_again: bool = False) -> None:
         """The process ends, and an operator gives the server an empty disk: it is not a member any more.
@@ -194,7 +194,7 @@ class Host:
         self._observer.wiped(self)
 
     def roll_back(self) -> str:
-        """Start an older program on files that a newer one has written: it must refuse them, and change nothing."""
+        """Start an older version on files that a newer one has written: it must refuse them, and change nothing."""
         self.end_soon(End.KILLED, 0)
         node_file = Path("/", self.id, "node.json")
         before = self.disk.contents()
@@ -212,10 +212,10 @@ class Host:
         self.disk.overwrite(node_file, before[node_file])
         if self.disk.contents() != before:
             self._context.fail(CLEAR_STOP, f"{self.id} has changed files of a version that it cannot know")
-        return f"{self.id} with an older program: {text}"
+        return f"{self.id} with an older version: {text}"
 
     def upgrade(self, upsets: Iterable[tuple[End, int]]) -> None:
-        """Treat the running program as an older one.  A newer one starts next, and ``upsets`` interrupt its starts."""
+        """Treat the running version as an older one.  A newer one starts next, and ``upsets`` interrupt its starts."""
         self._was_older = True
         self.upsets = deque(upsets)
 

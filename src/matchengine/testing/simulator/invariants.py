@@ -34,7 +34,7 @@ class InvariantError(AssertionError):
 
 
 class View:
-    """The state of a process's core when the checkers last looked."""
+    """The state of a process's core at the last check."""
 
     __slots__ = ("commit", "last_index", "last_term", "role", "term")
 

@@ -42,7 +42,7 @@ from matchengine.testing.simulator.simulated_network import Inbound
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 
 #: A node's memory is checked once in so many ticks.
-_LOOKS: Final = 32
+_CHECK_EVERY_TICKS: Final = 32
 
 
 class DurableClaims(Checker):
@@ -251,7 +251,7 @@ class BoundedMemory(Checker):
 
     def ticked(self, process: SimulatedProcess) -> None:
         """See :class:`Checker`."""
-        if process.ticks % _LOOKS:
+        if process.ticks % _CHECK_EVERY_TICKS:
             return
         replica, core = process.replica, process.core
         kept = [call for call in replica._calls.values() if isinstance(call, Inbound) and call.settled]

@@ -27,7 +27,7 @@ _ROUND_US: Final = 500 * MS
 _RAISED_US: Final = 6 * SECOND
 #: How often an operator asks for two changes at once.
 _HASTE: Final = 0.3
-#: How often a member that was removed is looked at, and for how long it may be added again.
+#: How often a member that was removed is polled, and for how long it may be added again.
 _RETRY_US: Final = 5 * MS
 _REJOIN_US: Final = 2 * SECOND
 _SETTLED_US: Final = 2 * SECOND
@@ -128,8 +128,8 @@ class Operator:
         if target is None or not self._may_change(kind, target):
             return ""
         self._change(leader, kind, target.id)
-        told = f"{kind.name.lower()} {target.id} at {leader.id}"
-        return f"{told}, {self._and_another(leader, chance)}" if chance.happens(_HASTE) else told
+        description = f"{kind.name.lower()} {target.id} at {leader.id}"
+        return f"{description}, {self._and_another(leader, chance)}" if chance.happens(_HASTE) else description
 
     def _and_another(self, leader: Host, chance: Chance) -> str:
         """Request another change before the first one is done, which the leader has to delay."""

@@ -49,7 +49,7 @@ class SimulatedOrderEntry:
     def tick(self) -> None:
         """A tick has passed."""
         for connection in self.connections:
-            connection.look()
+            connection.poll()
 
     def send_away(self) -> None:
         """End all connections, because this node does not lead any more."""
@@ -123,7 +123,7 @@ class ServerConnection:
 
     # --- the process -----------------------------------------------------------------------
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Fail if the connection could go on, and has not done so for some time."""
         now = self._process.clock_us
         # A later request may be refused while the first one waits for a disk; its answer has to wait as well.

@@ -112,8 +112,8 @@ class _Scheduler:
         """Simulated clients have no turns."""
 
 
-class _WatchedGatherer(CommandGatherer):
-    """Tells the observer of every command; ``in_flight`` have no outcome."""
+class _ObservedGatherer(CommandGatherer):
+    """Reports every command to the observer; ``in_flight`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
@@ -125,13 +125,13 @@ class _WatchedGatherer(CommandGatherer):
     def propose(self, command: SessionCommand, done: Done) -> None:
         process = self._process
 
-        def told(outcome: Outcome | Failure) -> None:
+        def on_outcome(outcome: Outcome | Failure) -> None:
             self.in_flight -= 1
             done(outcome)
 
         self.in_flight += 1
         process.observer.asked(process, command)
-        super().propose(command, told)
+        super().propose(command, on_outcome)
         if not self._grouping.is_open and self.has_waiting:
             process.context.traps.comes(Moment.COMMANDS_WAIT, process.id)
 
@@ -150,7 +150,7 @@ class _EdgeNode:
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:
         self._process = process
         self._network = network
-        self.commands = _WatchedGatherer(process)
+        self.commands = _ObservedGatherer(process)
         self._reads = SharedReads(self._ask_leader)
 
     @property
@@ -262,7 +262,7 @@ class SimulatedServices:
         return self._node.commands.in_flight
 
     def tick(self) -> None:
-        """Look at the connections, and for idle sessions if it is time; called with every tick."""
+        """Poll the connections, and the idle sessions if it is time; called with every tick."""
         self.order_entry.tick()
         process = self.process
         now_ns = process.clock_us * 1000

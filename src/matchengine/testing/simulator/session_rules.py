@@ -119,10 +119,10 @@ class OwnAnswers(Checker):
     def applied(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
         commands = commands_in(entry.data)
-        told = map(decode_answer, answers_in(answer, len(commands)))
+        answers = map(decode_answer, answers_in(answer, len(commands)))
         here = [
             (command.data, own.payload)
-            for place, (command, own) in enumerate(zip(commands, told, strict=True))
+            for place, (command, own) in enumerate(zip(commands, answers, strict=True))
             if (own.value, own.place) == (entry.index, place)  # otherwise it was refused, or executed before
         ]
         if here != self._executed.pop(process, []):

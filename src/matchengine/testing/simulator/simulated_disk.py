@@ -44,12 +44,12 @@ class SimulatedDisk:
         self._calls_left = 0
         self._failing = ""
         self._full = False
-        self._look: Callable[[], None] = lambda: None
-        self._until_look = 0
+        self._probe: Callable[[], None] = lambda: None
+        self._until_probe = 0
 
-    def look_in(self, calls: int, look: Callable[[], None]) -> None:
-        """Call ``look`` between two changes or syncs of the process, after so many; it changes nothing."""
-        self._until_look, self._look = calls, look
+    def probe_in(self, calls: int, probe: Callable[[], None]) -> None:
+        """Call ``probe`` between two changes or syncs of the process, after so many; it changes nothing."""
+        self._until_probe, self._probe = calls, probe
         self.files.fault = self._strike
 
     def be_quick(self) -> None:
@@ -83,7 +83,7 @@ class SimulatedDisk:
         self._ended = False
         self._calls_left = 0
         self._failing = ""
-        self._until_look = 0
+        self._until_probe = 0
         self.files.fault = self._strike if self._full else no_fault
 
     def repair(self) -> None:
@@ -111,10 +111,10 @@ class SimulatedDisk:
     def _strike(self, operation: str, path: Path) -> None:
         if self._ended:
             raise PowerLoss
-        if self._until_look:
-            self._until_look -= 1
-            if not self._until_look:
-                self._look()
+        if self._until_probe:
+            self._until_probe -= 1
+            if not self._until_probe:
+                self._probe()
         if self._calls_left:
             self._calls_left -= 1
             if not self._calls_left:
@@ -183,7 +183,7 @@ def starts_of_frames(segment: bytes) -> Iterator[int]:
         at = header.end
 
 
-class Program(Protocol):
+class DiskOwner(Protocol):
     """The process whose writes and work a disk does."""
 
     storage: Storage
@@ -204,7 +204,7 @@ class Program(Protocol):
 class DiskQueue:
     """See :class:`matchengine.replication.replica.contracts.Disk`: writes in order, one perform for all that wait."""
 
-    def __init__(self, process: Program, timeline: Timeline, disk: SimulatedDisk) -> None:
+    def __init__(self, process: DiskOwner, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._process = process
         self._timeline = timeline
         self._disk = disk
@@ -254,7 +254,7 @@ class DiskQueue:
 class SimulatedWorker:
     """See :class:`matchengine.replication.replica.contracts.Worker`."""
 
-    def __init__(self, process: Program, timeline: Timeline, disk: SimulatedDisk) -> None:
+    def __init__(self, process: DiskOwner, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._jobs, self._writes = _Jobs(process, timeline, disk), _Jobs(process, timeline, disk)
 
     def run(self, work: Callable[[], T], done: Settle[T]) -> None:
@@ -269,7 +269,7 @@ class SimulatedWorker:
 class _Jobs:
     """One piece of work after the other."""
 
-    def __init__(self, process: Program, timeline: Timeline, disk: SimulatedDisk) -> None:
+    def __init__(self, process: DiskOwner, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._process = process
         self._timeline = timeline
         self._disk = disk

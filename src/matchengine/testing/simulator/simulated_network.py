@@ -1,6 +1,6 @@
 """The simulated network: what peers say to each other, as bytes of the real wire format, late, lost or twice.
 
-A call ends with an answer, with a refused connection, or by its deadline, which is looked at with every tick of the
+A call ends with an answer, with a refused connection, or by its deadline, which is checked with every tick of the
 caller, as coarse as the caller's own clock.  Appends of one pair go through one stream: they keep their order
 (unless reordering is among the faults) and end together when the stream breaks.
 """
@@ -45,7 +45,7 @@ _STALL_US: Final = 100 * MS
 _GIVE_UP_US: Final = 10 * SECOND
 _SILENCE_US: Final = 30 * SECOND
 _SNAPSHOT_US: Final = 300 * SECOND
-_WATCH_US: Final = 500 * MS
+_PROBE_US: Final = 500 * MS
 _BROKEN_US: Final = 5 * SECOND
 
 _ENCODERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
@@ -223,20 +223,20 @@ class SimulatedNetwork(Links):
                 self.context.timeline.after(_BROKEN_US, call.sender.enter, call.unanswered)
             return
         if type(call.request) is InstallSnapshot:
-            self.context.timeline.after(_WATCH_US, self._watch, call, host.process, 0)
+            self.context.timeline.after(_PROBE_US, self._probe, call, host.process, 0)
         host.process.enter(self._receive, call, data, host.process)
 
-    def _watch(self, call: SimulatedCall, receiver: SimulatedProcess, silent: int) -> None:
+    def _probe(self, call: SimulatedCall, receiver: SimulatedProcess, silent: int) -> None:
         """The connection of a long call breaks with its other end, or when nothing gets through for some seconds."""
         if call.settled:
             return
         source, target = call.sender.id, receiver.id
         is_open = self.reaches(source, target) and self.reaches(target, source)
-        silent = 0 if is_open else silent + _WATCH_US
+        silent = 0 if is_open else silent + _PROBE_US
         if receiver.ended or silent >= _BROKEN_US:
             call.sender.enter(call.unanswered)
         else:
-            self.context.timeline.after(_WATCH_US, self._watch, call, receiver, silent)
+            self.context.timeline.after(_PROBE_US, self._probe, call, receiver, silent)
 
     def _receive(self, call: SimulatedCall, data: bytes, receiver: SimulatedProcess) -> None:
         parse, decode = _DECODERS[type(call.request)]
@@ -266,7 +266,7 @@ class SimulatedNetwork(Links):
         target = call.sender.id
         if self._is_lost(source, target):
             if type(call.request) is InstallSnapshot and not call.settled:  # sent again below us
-                self.context.timeline.after(_WATCH_US, self._return, call, source, action, *args)
+                self.context.timeline.after(_PROBE_US, self._return, call, source, action, *args)
         else:
             self.context.timeline.after(self.latency(source, target), call.sender.enter, action, *args)
 

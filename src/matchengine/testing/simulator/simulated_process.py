@@ -1,4 +1,4 @@
-"""One run of a node's program on a simulated machine: storage, replica, and the services that clients reach.
+"""One process of a node on a simulated machine: storage, replica, and the services that clients reach.
 
 Everything that happens to a process comes in through :meth:`SimulatedProcess.enter`, which knows whether the process
 still runs, and stops it where a fault of the disk says so.
@@ -38,7 +38,7 @@ _LONG_EVERY: Final = 5
 _LONG_STEPS: Final = 4
 #: About every fourth part of so many calls to the disk it is tried what a power loss would leave.
 _IMAGINED: Final = 400
-#: A busy program takes a while to come to the work that it was woken for.
+#: A busy process takes a while to come to the work that it was woken for.
 _LATE: Final = 0.1
 _LATE_US: Final = (20, 2_000)
 
@@ -122,7 +122,7 @@ class ProcessObserver(MachineListener["SimulatedProcess"], Protocol):
         """A tick has passed for ``process``."""
         ...
 
-    def look(self, process: SimulatedProcess) -> None:
+    def check(self, process: SimulatedProcess) -> None:
         """Something has happened to ``process``."""
         ...
 
@@ -164,7 +164,7 @@ class ProcessObserver(MachineListener["SimulatedProcess"], Protocol):
 
 
 class SimulatedProcess:
-    """A node while its program runs; its host gives it ``services`` once it has started."""
+    """A node while its process runs; its host gives it ``services`` once it has started."""
 
     services: ProcessServices
 
@@ -177,7 +177,7 @@ class SimulatedProcess:
         self.number = context.next_process()
         self.ended = False
         self.failure: Exception | None = None
-        #: What the checkers saw of its core when they looked last; they set it while the process runs.
+        #: What the checkers saw of its core at their last check; they set it while the process runs.
         self.view: View | None = None
         self.ticks = 0
         #: When it last began to lead.
@@ -192,7 +192,7 @@ class SimulatedProcess:
         self._before_pump: list[Callable[[], None]] = []
         self._has_led = False
         self._network = network
-        self._look = observer.look
+        self._check = observer.check
         self._chance = context.stream("process", self.number)
         self._imagination = context.stream("imagination", self.number)
         self._tick_us = context.timing.tick_ms * 1000
@@ -250,7 +250,7 @@ class SimulatedProcess:
 
     def _imagine_soon(self) -> None:
         if not self.host.is_damaged:
-            self.host.disk.look_in(self._imagination.skewed(1, _IMAGINED), self.imagine)
+            self.host.disk.probe_in(self._imagination.skewed(1, _IMAGINED), self.imagine)
 
     def imagine(self) -> None:
         """Check that a power loss now, between two calls to the disk, would leave a directory that can be used."""
@@ -282,7 +282,7 @@ class SimulatedProcess:
         except PowerLoss:
             self.host.fell()
             return
-        self._look(self)
+        self._check(self)
 
     def before_pump(self, action: Callable[[], None]) -> None:
         """Call ``action`` at the end of this turn; a turn that ends late has several events."""
@@ -316,7 +316,7 @@ class SimulatedProcess:
     def _tick(self) -> None:
         if not self.ended:
             self.context.timeline.after(self.host.tick_us, self._tick)
-            if not self.host.paused:  # ticks that a stalled program missed are dropped
+            if not self.host.paused:  # ticks that a stalled process missed are dropped
                 self.enter(self._ticked)
 
     def _ticked(self) -> None:
@@ -334,11 +334,11 @@ class SimulatedProcess:
     # --- contracts -------------------------------------------------------------------------
 
     def submitted(self, write: Write) -> None:
-        """See :class:`matchengine.testing.simulator.simulated_disk.Program`."""
+        """See :class:`matchengine.testing.simulator.simulated_disk.DiskOwner`."""
         self.observer.submitted(self, write)
 
     def written(self, writes: list[Write]) -> None:
-        """See :class:`matchengine.testing.simulator.simulated_disk.Program`."""
+        """See :class:`matchengine.testing.simulator.simulated_disk.DiskOwner`."""
         self.observer.written(self, writes)
 
     def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:

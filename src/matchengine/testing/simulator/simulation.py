@@ -303,7 +303,7 @@ class Watchdog:
 
     def __enter__(self) -> Self:
         if self._is_on:
-            self._before = signal.signal(signal.SIGVTALRM, self._look)
+            self._before = signal.signal(signal.SIGVTALRM, self._check)
             signal.setitimer(signal.ITIMER_VIRTUAL, _INTERVAL_S, _INTERVAL_S)
         return self
 
@@ -314,7 +314,7 @@ class Watchdog:
             signal.setitimer(signal.ITIMER_VIRTUAL, 0)
             signal.signal(signal.SIGVTALRM, self._before)
 
-    def _look(self, _signal: int, frame: FrameType | None) -> None:
+    def _check(self, _signal: int, frame: FrameType | None) -> None:
         if self._timeline.steps != self._step:
             self._step, self._strikes = self._timeline.steps, 0
             return

@@ -1,4 +1,4 @@
-"""A node's files as programs of the first format versions wrote them.
+"""A node's files in the first versions of their formats.
 
 The log's frames do not say how many sectors are blank; all else in them stands at the same place.  The end of the log
 is recorded nowhere, term and vote are in no file before there is one of them, and ``node.json`` does not say that all

@@ -52,7 +52,7 @@ async def run_market(
     price: str,
     settings: MarketSettings,
     seconds: float,
-    tell: Callable[[str], None],
+    on_progress: Callable[[str], None],
     tls: str = "",
 ) -> MarketResult:
     """Let agents trade for some seconds, in an instrument that is created if it is not there.
@@ -68,14 +68,14 @@ async def run_market(
         started = time.monotonic()
         turns = max(1, round(seconds / settings.turn_s))
         try:
-            await trade(client, agents, turns, tell)
+            await trade(client, agents, turns, on_progress)
         except asyncio.CancelledError:
             await client.apply(agents.leave())  # they would stay open
             raise
         return _result(agents, instrument, turns, time.monotonic() - started)
 
 
-async def trade(client: ExchangeClient, agents: Agents, turns: int, tell: Callable[[str], None]) -> None:
+async def trade(client: ExchangeClient, agents: Agents, turns: int, on_progress: Callable[[str], None]) -> None:
     """Let the agents trade, also through the death of the leader, and cancel their orders at the end."""
     await client.apply(agents.leave())  # those of an earlier run that was killed
     started, has_answer = time.monotonic(), True
@@ -87,7 +87,7 @@ async def trade(client: ExchangeClient, agents: Agents, turns: int, tell: Callab
             has_answer = True
         except UnknownOutcomeError as error:
             has_answer = False
-            tell(f"the traders wait: {error}")
+            on_progress(f"the traders wait: {error}")
     await client.apply(agents.leave())
 
 

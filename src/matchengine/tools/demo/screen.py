@@ -68,12 +68,12 @@ class Lines:
 
     def show(self, picture: Picture) -> None:
         """Print the frame if the interval has passed, or if something happened to the leader."""
-        news = picture.story if picture.story != self._story else ""
-        if picture.elapsed_s < self._next_s and not news:
+        story = picture.story if picture.story != self._story else ""
+        if picture.elapsed_s < self._next_s and not story:
             return
         self._next_s, self._story = picture.elapsed_s + self._interval_s, picture.story
         roles = ", ".join(f"{node} {_word(role)}" for node, role in picture.nodes)
-        print(f"{picture.elapsed_s:5.1f} s  {_counts(picture)}  [{roles}]  {news}".rstrip(), flush=True)
+        print(f"{picture.elapsed_s:5.1f} s  {_counts(picture)}  [{roles}]  {story}".rstrip(), flush=True)
 
 
 class Terminal:

@@ -93,7 +93,7 @@ class ClusterRun:
         """Create the instrument, send all batches, and wait until all nodes have applied the same index."""
         await self._add_instrument()
         self._base = self._session.acknowledged
-        self._session.watch = self._look
+        self._session.watch = self._poll
         watchdog = asyncio.create_task(self._watchdog())
         sending = asyncio.create_task(self._send())
         try:
@@ -107,10 +107,10 @@ class ClusterRun:
         await self._killer.recovered()
         return await self._outcome(seconds)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         """The session calls this after every batch written and every answer."""
-        self._leaders.look()
-        self._killer.look()
+        self._leaders.poll()
+        self._killer.poll()
 
     async def _add_instrument(self) -> None:
         tick, lot = format_units(1, self._workload.price_decimals), format_units(1, self._workload.quantity_decimals)
@@ -218,9 +218,9 @@ class _Killer:
     def arm(self, batches: int) -> None:
         """Kill the leader within the next ``batches`` batches.  No batch may be in flight now."""
         self._aim = Aim(self._session.acknowledged, batches)
-        self.look()
+        self.poll()
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Pause the leader or note the end of the failover; called after every batch written and every answer."""
         session = self._session
         if self._stopped_at is not None:
@@ -286,7 +286,7 @@ class Leaders:
         """Whether nodes on different engines have led."""
         return len(set(self.engines)) > 1
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Note the current leader; called after every batch written and every answer."""
         session = self._session
         if session.acknowledged == self._answered:

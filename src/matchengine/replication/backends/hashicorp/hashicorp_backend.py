@@ -57,7 +57,7 @@ from matchengine.replication.backends.hashicorp.raft_process import (
     Pulse,
     RaftProcess,
     command_line,
-    find_program,
+    find_binary,
     how_it_ended,
 )
 from matchengine.replication.backends.worker_thread import WorkerThread
@@ -112,7 +112,7 @@ class HashicorpBackend:
         self._numbers = count(1)
         self._proposals = PendingProposals()
         self._requests: dict[int, Settle[frames.BridgeOutcome]] = {}
-        self._looking = False
+        self._is_awaiting = False
         self._readers: list[Done] = []
         self._barrier_in_flight = False
         self._soft_state = SoftState(Role.FOLLOWER, 0, "", "")
@@ -133,11 +133,11 @@ class HashicorpBackend:
     async def open(self) -> None:
         """Start the Raft process and wait until it has restored its snapshot."""
         self._loop = asyncio.get_running_loop()
-        program = find_program(self._config.engine_program)
+        binary = find_binary(self._config.engine_program)
         self._data_dir = await shield_opening(asyncio.to_thread(open_directory, self._config))
         self._kept.callback(self._data_dir.close)
         try:
-            self._begin(program)
+            self._begin(binary)
         except BaseException:
             self._kept.close()
             raise
@@ -149,7 +149,7 @@ class HashicorpBackend:
             await self.close()
             raise
 
-    def _begin(self, program: Path) -> None:
+    def _begin(self, binary: Path) -> None:
         """Start the Raft process; ``_kept`` gets everything that has to be released."""
         self._open_sockets(self._data_dir.path / "run")
         self._worker = WorkerThread(self._loop)
@@ -160,7 +160,7 @@ class HashicorpBackend:
         self._ready: asyncio.Future[None] = self._loop.create_future()
         self._accepting = self._loop.create_task(self._accept())
         self._kept.callback(self._accept_no_more)
-        command = command_line(program, self._config, bridge=self._directory.path, data=raft_path(self._data_dir))
+        command = command_line(binary, self._config, bridge=self._directory.path, data=raft_path(self._data_dir))
         self._process = RaftProcess(command, self._data_dir.lock, self._loop)
         self._pulse = Pulse(self._loop, self._silent)
         self._process.ended.add_done_callback(lambda _: self._ended())
@@ -470,36 +470,36 @@ class HashicorpBackend:
             done(Failure(StoppedError(str(self._stopped))))
             return
         self._applier.wait_applied(index, done)
-        if index >= self._next and not self._looking:
-            self._look(index)
+        if index >= self._next and not self._is_awaiting:
+            self._await_index(index)
 
-    def _look(self, index: Index) -> None:
+    def _await_index(self, index: Index) -> None:
         """Ask Raft, once for all waiting reads: it sends no frame for a no-op or a barrier that it has applied."""
 
-        def looked(outcome: frames.BridgeOutcome | Failure) -> None:
-            self._looking = False
+        def reached(outcome: frames.BridgeOutcome | Failure) -> None:
+            self._is_awaiting = False
             furthest = self._applier.awaited
             # Entries that have arrived are applied without asking.
             if furthest >= self._next and not isinstance(outcome, Failure):
-                self._look(furthest)
+                self._await_index(furthest)
 
-        self._looking = True
-        self._send_request(BridgeRequest(BridgeOperation.AWAIT, index=index), looked)
+        self._is_awaiting = True
+        self._send_request(BridgeRequest(BridgeOperation.AWAIT, index=index), reached)
 
-    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
-        """Run ``look()`` on the worker, after everything that Raft has applied."""
+    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+        """Run ``query()`` on the worker, after everything that Raft has applied."""
 
         def settled(outcome: frames.BridgeOutcome | Failure) -> None:
             if isinstance(outcome, Failure):
                 done(outcome)
             else:
-                self._applier.examine(look, done)
+                self._applier.examine(query, done)
 
         self._ask(BridgeRequest(BridgeOperation.AWAIT), settled)
 
     def snapshot(self, done: Done) -> None:
         """Take a snapshot now."""
-        if not self._applier.has_news:
+        if not self._applier.has_new_entries:
             done(Failure(NothingNewError()))
             return
         self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), done)
@@ -524,14 +524,14 @@ class HashicorpBackend:
     def status(self, done: Settle[EngineStatus]) -> None:
         """Ask the Raft process; after a stop, return its last answer."""
 
-        def told(outcome: frames.BridgeOutcome | Failure) -> None:
+        def on_outcome(outcome: frames.BridgeOutcome | Failure) -> None:
             if not isinstance(outcome, Failure):
                 self._last_status = self._status_of(frames.decode_json(outcome.more, StatusReport))
                 done(self._last_status)
             else:
                 done(outcome if self._stopped is None else self._status_after_stop())
 
-        self._ask(BridgeRequest(BridgeOperation.STATUS), told)
+        self._ask(BridgeRequest(BridgeOperation.STATUS), on_outcome)
 
     def _status_of(self, report: StatusReport) -> EngineStatus:
         return status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
@@ -548,7 +548,7 @@ class HashicorpBackend:
         """A ``lasting`` request may still take effect if the backend stops before the answer arrives."""
         begun = self._stopped is None
 
-        def told(outcome: frames.BridgeOutcome | Failure) -> None:
+        def on_outcome(outcome: frames.BridgeOutcome | Failure) -> None:
             if not isinstance(outcome, Failure):
                 done(Outcome(outcome.index))
             elif lasting and begun and isinstance(outcome.error, StoppedError):
@@ -556,19 +556,19 @@ class HashicorpBackend:
             else:
                 done(outcome)
 
-        self._ask(request, told)
+        self._ask(request, on_outcome)
 
-    def _ask(self, request: BridgeRequest, told: Settle[frames.BridgeOutcome]) -> None:
+    def _ask(self, request: BridgeRequest, on_outcome: Settle[frames.BridgeOutcome]) -> None:
         if self._stopped is not None:
-            told(Failure(StoppedError(str(self._stopped))))
+            on_outcome(Failure(StoppedError(str(self._stopped))))
         elif len(self._requests) >= _MOST_REQUESTS:
-            told(Failure(BusyError(f"{_MOST_REQUESTS} requests are pending already")))
+            on_outcome(Failure(BusyError(f"{_MOST_REQUESTS} requests are pending already")))
         else:
-            self._send_request(request, told)
+            self._send_request(request, on_outcome)
 
-    def _send_request(self, request: BridgeRequest, told: Settle[frames.BridgeOutcome]) -> None:
+    def _send_request(self, request: BridgeRequest, on_outcome: Settle[frames.BridgeOutcome]) -> None:
         number = next(self._numbers)
-        self._requests[number] = told
+        self._requests[number] = on_outcome
         self._send(frames.encode_request(number, request))
 
     def _send(self, data: bytes) -> None:
@@ -581,5 +581,5 @@ class HashicorpBackend:
         self._snapshots.give_up()
         self._proposals.give_up(UnknownOutcomeError(f"node stopped: {error}"))
         requests, self._requests = self._requests, {}
-        for told in requests.values():
-            told(Failure(stopped))
+        for on_outcome in requests.values():
+            on_outcome(Failure(stopped))

@@ -15,8 +15,8 @@ from matchengine.errors import EngineError
 from matchengine.replication.config import NodeConfig
 from matchengine.util.user_files import expand_home
 
-PROGRAM: Final = "matchengine-hashicorp"
-PROGRAM_VARIABLE: Final = "MATCHENGINE_HASHICORP"
+BINARY: Final = "matchengine-hashicorp"
+BINARY_VARIABLE: Final = "MATCHENGINE_HASHICORP"
 _PACKAGE: Final = Path(__file__).resolve().parents[3]
 _STOP_S: Final = 10.0
 #: Limit for the entries that stay in the log after a snapshot.  Raft does not count bytes, so this bounds disk usage.
@@ -25,29 +25,29 @@ _MOST_TRAILING_ENTRIES: Final = 2048
 _NEVER: Final = 2**62
 
 
-def find_program(named: str | Path | None = None) -> Path:
-    """The program: as named, from the environment, beside the sources, in the package, or on the path.
+def find_binary(named: str | Path | None = None) -> Path:
+    """The binary: as named, from the environment, beside the sources, in the package, or on the path.
 
     Raises EngineError, with instructions to build it.
     """
-    for source, path in (("engine_program", named), (PROGRAM_VARIABLE, expand_home(os.getenv(PROGRAM_VARIABLE, "")))):
+    for source, path in (("engine_program", named), (BINARY_VARIABLE, expand_home(os.getenv(BINARY_VARIABLE, "")))):
         if path:
             if not os.access(path, os.X_OK) or Path(path).is_dir():
                 raise EngineError(f"{source}: {path} is not an executable file")
             return Path(path)
-    for candidate in (_PACKAGE.parents[1] / "build" / "engine" / PROGRAM, _PACKAGE / PROGRAM):
+    for candidate in (_PACKAGE.parents[1] / "build" / "engine" / BINARY, _PACKAGE / BINARY):
         if os.access(candidate, os.X_OK):
             return candidate
-    found = shutil.which(PROGRAM)
+    found = shutil.which(BINARY)
     if found is None:
         raise EngineError(
-            f"program {PROGRAM} was not found; install Go 1.22 or newer and build it with `make engine`, "
-            f"or set {PROGRAM_VARIABLE} to its path"
+            f"program {BINARY} was not found; install Go 1.22 or newer and build it with `make engine`, "
+            f"or set {BINARY_VARIABLE} to its path"
         )
     return Path(found)
 
 
-def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
+def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
     """The command that starts the binary; ``bridge`` is the directory of the sockets, ``data`` that of Raft's files."""
     timing = config.timing
     options = {
@@ -68,7 +68,7 @@ def command_line(program: Path, config: NodeConfig, *, bridge: Path, data: Path)
         "snapshot_threshold": _NEVER,
         "trailing_logs": min(config.trailing_entries, _MOST_TRAILING_ENTRIES),
     }
-    return [str(program), *(f"--{name}={value}" for name, value in options.items())]
+    return [str(binary), *(f"--{name}={value}" for name, value in options.items())]
 
 
 class RaftProcess:
@@ -81,13 +81,13 @@ class RaftProcess:
         self.ended: asyncio.Future[int] = loop.create_future()
         self._loop = loop
         try:
-            # Without a shell, and the program is this project's.
+            # Without a shell, and the binary is this project's.
             self._process = subprocess.Popen(  # noqa: S603
                 command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, pass_fds=(lock,)
             )
         except OSError as error:
             raise EngineError(f"{command[0]}: cannot be started: {error}") from error
-        threading.Thread(target=self._watch, name="matchengine-engine", daemon=True).start()
+        threading.Thread(target=self._wait_for_exit, name="matchengine-engine", daemon=True).start()
 
     @property
     def pid(self) -> int:
@@ -105,7 +105,7 @@ class RaftProcess:
         """Send SIGKILL."""
         self._process.kill()
 
-    def _watch(self) -> None:
+    def _wait_for_exit(self) -> None:
         code = self._process.wait()
         try:
             self._loop.call_soon_threadsafe(self._note, code)
