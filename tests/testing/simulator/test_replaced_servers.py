@@ -1,4 +1,8 @@
-"""A server that was removed, and a new one at its address: who answers there is not who was asked."""
+"""A server that was removed, and a new one at its address: who answers there is not who was asked.
+
+Raft requests do not name their receiver.  A member that missed the replacement could count the new, empty server's vote
+as that of the old one, so nodes ignore an answer from another id than the one that they asked.
+"""
 
 from __future__ import annotations
 

@@ -28,11 +28,6 @@ from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.feed_rules import FollowedFeeds
 from matchengine.testing.simulator.grant_rules import GrantedAccounts
 from matchengine.testing.simulator.invariants import (
-    AGREEMENT,
-    COMMITTED_IN_ORDER,
-    IDLE_SESSIONS,
-    PROGRESS,
-    STEPS_END,
     Claims,
     Seen,
     View,
@@ -474,6 +469,3 @@ RULES: Final[tuple[type[Checker], ...]] = (
     GrantedAccounts,
     ListedInstruments,
 )
-
-#: Every rule by its name; the last ones belong to the run as a whole.
-NAMES: Final = (*(rule.name for rule in RULES), COMMITTED_IN_ORDER, STEPS_END, IDLE_SESSIONS, PROGRESS, AGREEMENT)
