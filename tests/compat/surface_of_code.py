@@ -164,7 +164,7 @@ def grpc_names():
 
 def routes():
     """Those of the web gateway, and the methods of its WebSocket for requests."""
-    if application := find("matchengine.web.application"):
-        for route in application.make_application(mock.Mock()).routes:
+    if make_application := find("matchengine.web.application:make_application"):
+        for route in make_application(mock.Mock()).routes:
             yield route.path, sorted(getattr(route, "methods", ["WebSocket"]))
         yield "/ws-api/v3", [operation.name for operation in find("matchengine.web.operations:OPERATIONS")]
