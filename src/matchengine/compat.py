@@ -16,7 +16,7 @@ from functools import partial, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
-from types import FrameType, ModuleType
+from types import FrameType, ModuleType, SimpleNamespace
 from typing import Annotated, Any, Final, TypeVar, cast
 
 import msgspec
@@ -106,37 +106,27 @@ MOVED: Final = {
     "matchengine.replica.waiting_reads": "matchengine.replication.replica.applier",
     "matchengine.replica.warm_memory": "matchengine.replication.replica.applier",
     "matchengine.runtime": "matchengine.replication.host",
-    "matchengine.runtime.accepted_connections": "matchengine.replication.admission.accepted_connections",
+    "matchengine.runtime.accepted_connections": "matchengine.replication.admission.sockets",
     "matchengine.runtime.config": "matchengine.replication.config",
     "matchengine.runtime.config:NodeConfig": "matchengine:NodeConfig",
-    "matchengine.runtime.connection_limit": "matchengine.replication.admission.connection_limit",
+    "matchengine.runtime.connection_limit": "matchengine.replication.admission.connections",
     "matchengine.runtime.counted_calls": "matchengine.replication.host.measurements",
-    "matchengine.runtime.flood_watch": "matchengine.replication.admission.flood_watch",
-    "matchengine.runtime.grpc_holders": "matchengine.replication.admission.grpc_holders",
-    "matchengine.runtime.held_hosts": "matchengine.replication.admission.held_hosts",
-    "matchengine.runtime.looks": "matchengine.replication.admission.looks",
-    "matchengine.runtime.memory_watch": "matchengine.replication.admission.memory_watch",
+    "matchengine.runtime.memory_watch": "matchengine.replication.admission.memory_limit",
     "matchengine.runtime.metrics": "matchengine.replication.host.measurements",
     "matchengine.runtime.node:Node": "matchengine:RaftNode",
     "matchengine.runtime.node:Services": "matchengine.replication.host.raft_node:AddServices",
-    "matchengine.runtime.port_watch": "matchengine.replication.admission.port_watch",
     "matchengine.runtime.service_manager": "matchengine.replication.host.run_node",
-    "matchengine.runtime.session_limit": "matchengine.replication.admission.session_limit",
-    "matchengine.runtime.standstills": "matchengine.replication.admission.pauses",
+    "matchengine.runtime.session_limit": "matchengine.replication.admission.quotas",
+    "matchengine.runtime.standstills": "matchengine.replication.admission.quotas",
     "matchengine.security": "matchengine.replication.auth",
-    "matchengine.security.background_calls": "matchengine.replication.admission.background_calls",
-    "matchengine.security.call_limits": "matchengine.replication.admission.call_limits",
+    "matchengine.security.call_limits": "matchengine.replication.admission.quotas",
     "matchengine.security.caller": "matchengine.replication.admission.caller",
-    "matchengine.security.client_rate": "matchengine.replication.admission.client_rate",
+    "matchengine.security.client_rate": "matchengine.replication.admission.quotas",
     "matchengine.security.expiring_calls": "matchengine.replication.admission.expiring_calls",
-    "matchengine.security.fair_turns": "matchengine.replication.admission.fair_turns",
-    "matchengine.security.floods": "matchengine.replication.admission.floods",
     "matchengine.security.folder": "matchengine.replication.auth.directory",
     "matchengine.security.guard": "matchengine.replication.admission.guard",
-    "matchengine.security.loop_use": "matchengine.replication.admission.loop_use",
-    "matchengine.security.open_calls": "matchengine.replication.admission.open_calls",
+    "matchengine.security.open_calls": "matchengine.replication.admission.connections",
     "matchengine.security.request_memory": "matchengine.replication.admission.request_memory",
-    "matchengine.security.young_garbage": "matchengine.replication.admission.young_garbage",
     "matchengine.service": "matchengine.replication.server",
     "matchengine.service.account_reports": "matchengine.venue.server.account_reports",
     "matchengine.service.accounts": "matchengine.venue.server.accounts",
@@ -200,8 +190,21 @@ MOVED: Final = {
 #: Flags that are gone, by command: each stands for this value of another option.
 FLAGS: Final = {"submit": {"ioc": ("tif", "ioc")}}
 
+#: The default of a setting that has no effect.
+QUIET_SHARE: Final = 50
+
+
+def no_effect(old: str, *, is_used: bool = True) -> None:
+    """Warn of a setting, an argument or a member whose mechanism is gone."""
+    if is_used:
+        _deprecated(f"{old} is deprecated and has no effect")
+
 
 def _warn(old: str, new: str) -> None:
+    _deprecated(f"{old} is deprecated; use {new}")
+
+
+def _deprecated(text: str) -> None:
     """Warn at the nearest line that is not ours; Python shows that in a main program and in tests."""
     frame: FrameType | None = sys._getframe()  # noqa: SLF001 - documented, in spite of its name
     level = 1
@@ -209,7 +212,7 @@ def _warn(old: str, new: str) -> None:
         # The module warnings does not count the frames of the import system.
         level += not module.startswith("importlib._bootstrap")
         frame = frame.f_back
-    warnings.warn(f"{old} is deprecated; use {new}", DeprecationWarning, stacklevel=level)
+    warnings.warn(text, DeprecationWarning, stacklevel=level)
 
 
 def _find(place: str) -> Any:
@@ -301,6 +304,32 @@ async def reach_read_index(node: Any) -> Any:
 
 
 # --- members -------------------------------------------------------------------------------
+
+
+class OldRaftNodeMembers:
+    """What :class:`matchengine.RaftNode` showed of mechanisms that are gone."""
+
+    @property
+    def turns(self) -> Any:
+        """Has no effect: all work begins at once."""
+        no_effect("RaftNode.turns")
+        return SimpleNamespace(
+            ask=lambda _client: True,
+            give=lambda _client, turns: [turn.set_result(None) for turn in turns if not turn.done()],
+            **dict.fromkeys(("go_on", "wait_in_line"), _return_at_once),
+            **dict.fromkeys(("count", "answer", "replicate"), lambda *_: None),
+            **dict.fromkeys(("has_busy_client", "is_giving_way"), False),
+        )
+
+    @property
+    def port_watch(self) -> Any:
+        """Has no effect: the node keeps its limits by itself."""
+        no_effect("RaftNode.port_watch")
+        return SimpleNamespace(**dict.fromkeys(("over_memory", "over_grpc", "over_order_entry"), _return_at_once))
+
+
+async def _return_at_once(*_: object) -> None:
+    pass
 
 
 class OldNodeMembers:

@@ -24,11 +24,11 @@ import msgspec
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_COMMANDS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
-from matchengine.replication.admission.connection_limit import allow_files
 from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS
+from matchengine.replication.host.run_node import allow_files
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.util.compression import compress
 from matchengine.v1 import exchange_pb2 as pb

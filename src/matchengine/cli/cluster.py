@@ -89,7 +89,7 @@ def _show(found: ClusterStatus, json: bool) -> None:
 
 
 async def _watch(addresses: tuple[str, ...], tls: str, json: bool) -> NoReturn:
-    channels, clock = Channels(tls, background=True), asyncio.get_running_loop().time
+    channels, clock = Channels(tls), asyncio.get_running_loop().time
     known, at = 0, clock()
     try:
         while True:

@@ -186,9 +186,9 @@ def node(
     request_memory
         MiB that the requests of all clients may take while they have no answer; 0 for no limit.
     memory
-        MiB of the whole node, above which it ends the connections that hold the most; 0 for no limit.
+        MiB of the whole node, above which it ends connections of clients; 0 for no limit.
     quiet_share
-        Percent of the time for which a busy client may have to give way to quiet ones; 0 for never.
+        Has no effect.
     trailing_entries
         Entries that stay in the log after a snapshot, so that a node that was away needs no snapshot.
     until_eof

@@ -11,6 +11,7 @@ from typing import Final, Literal, cast
 
 import msgspec
 
+from matchengine import compat
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
@@ -18,8 +19,6 @@ from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.user_files import expand_home
 
 BACKEND_TIMING: Final = {BackendName.MATCHENGINE: FAST, BackendName.HASHICORP: HASHICORP}
-#: Busy clients keep at least the rest of the time, in percent.
-_MOST_QUIET_SHARE: Final = 90
 #: Settings that may be 0 or more.
 COUNTS: Final = (
     "client_orders",
@@ -60,9 +59,9 @@ class NodeConfig(msgspec.Struct, frozen=True):
     the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
     ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
     client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
-    ends the connections that hold the most.  0 means any number.
+    ends connections of clients.  0 means any number.
 
-    ``quiet_share`` is the percentage of the time for which a busy client may have to give way to quiet ones.
+    ``quiet_share`` has no effect.
 
     ``timing`` is by default the backend's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are
     taken.  ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
@@ -105,7 +104,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     subscriptions: int = 10_000
     request_memory: int = 256
     memory: int = 4096
-    quiet_share: int = 50
+    quiet_share: int = compat.QUIET_SHARE
 
     def __post_init__(self) -> None:
         if self.engine not in tuple(BackendName):
@@ -142,8 +141,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
             raise ValueError(f"session_idle_s: {self.session_idle_s} is not a number of seconds above 0")
         if self.connections < 1:
             raise ValueError(f"connections: {self.connections} is below 1")
-        if not 0 <= self.quiet_share <= _MOST_QUIET_SHARE:
-            raise ValueError(f"quiet_share: {self.quiet_share} is not from 0 to {_MOST_QUIET_SHARE}")
+        compat.no_effect("quiet_share", is_used=self.quiet_share != compat.QUIET_SHARE)
         for field in COUNTS:
             if getattr(self, field) < 0:
                 raise ValueError(f"{field}: {getattr(self, field)} is below 0")

@@ -12,11 +12,9 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import BusyError
-from matchengine.replication.admission import client_rate
-from matchengine.replication.admission.call_limits import CallLimits
+from matchengine.replication.admission import quotas
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.admission.client_rate import ClientRate
-from matchengine.replication.admission.session_limit import SessionLimit
+from matchengine.replication.admission.quotas import CallLimits, ClientRate, SessionLimit
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
@@ -47,7 +45,7 @@ def test_what_comes_at_once_waits_only_beyond_the_burst():
 
 
 def test_clients_that_keep_to_their_rate_are_forgotten(monkeypatch):
-    monkeypatch.setattr(client_rate, "_MOST_CLIENTS", 2)
+    monkeypatch.setattr(quotas, "_MAX_CLIENTS", 2)
     clock = Clock()
     rate = ClientRate(1, clock)
     rate.take("tom")
@@ -111,7 +109,7 @@ async def judge(directory, tls, first, second, **limits):
 @pytest.mark.parametrize("is_secure", [False, True])
 def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tmp_path, monkeypatch):
     """Without certificates, each connection is a client."""
-    monkeypatch.setattr(client_rate, "_TIMEOUT_S", 0.0)
+    monkeypatch.setattr(quotas, "_MAX_DELAY_S", 0.0)
     tls, first, second = "", None, None
     if is_secure:
         ours = request.getfixturevalue("certificates") / "ours"

@@ -46,7 +46,7 @@ class ClusterWatch:
 
     def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls, background=True, cluster=cluster)
+        self._channels = Channels(tls, cluster=cluster)
         self._admin = Admin(self._channels)
         self._subscribers: set[Subscriber] = set()
         self._watching: asyncio.Task[None] | None = None

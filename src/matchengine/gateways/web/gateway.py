@@ -52,8 +52,6 @@ class WebGateway:
         cluster = ClusterIdentity()
         self._new_reader = partial(ExchangeReader, settings.addresses, tls=settings.tls, cluster=cluster)
         self.reader = self._new_reader(max_unread_bytes=GATEWAY_UNREAD_BYTES)
-        #: For the reads of each second, for which no request waits.
-        self._background = self._new_reader(background=True)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
@@ -66,7 +64,7 @@ class WebGateway:
         self._looked_s = -_LOOK_AGAIN_S
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return TradeFeed(self.reader, self._background, self._known(symbol))
+        return TradeFeed(self.reader, self._known(symbol))
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return BookFeed(self.reader, symbol)
@@ -84,7 +82,6 @@ class WebGateway:
         await asyncio.gather(self.trades.close(), self.books.close(), self.accounts.close(), self.cluster.close())
         await self.orders.close()
         await self.reader.close()
-        await self._background.close()
 
     # --- markets ---------------------------------------------------------------------------
 

@@ -16,7 +16,7 @@ from ipaddress import ip_network
 from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
-from matchengine.replication.admission.client_rate import ClientRate
+from matchengine.replication.admission.quotas import ClientRate
 
 #: A client may use the weight of so many seconds at once.
 _BURST_S: Final = 10.0

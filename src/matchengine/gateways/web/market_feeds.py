@@ -57,17 +57,15 @@ def _by_second(trades: list[TradeRow]) -> Iterator[tuple[int, list[TradeRow]]]:
 class TradeFeed(SharedFeed):
     """The latest trades of a market, and its candles.
 
-    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.  ``background``
-    makes the read of each second that candles and tickers need.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.
     """
 
-    def __init__(self, reader: ExchangeReader, background: ExchangeReader, market: Market) -> None:
+    def __init__(self, reader: ExchangeReader, market: Market) -> None:
         super().__init__()
         self.market = market
         self.trades: deque[TradeRow] = deque(maxlen=MOST_TRADES)
         self.candles = Candles()
         self._reader = reader
-        self._background = background
         self._told_ms = now_ms()
         self._news = asyncio.Event()
 
@@ -127,7 +125,7 @@ class TradeFeed(SharedFeed):
             now = now_ms()
             has_candles = any(stream.startswith(KLINE) for stream in self.streams)
             if has_candles or not _TICKERS.isdisjoint(self.streams):
-                found = await self._background.depth(self.market.symbol, 1)
+                found = await self._reader.depth(self.market.symbol, 1)
                 self._tell_tickers(found, now)
                 if has_candles:
                     # They are told as complete only once, and trades from before their end may still be on their way.

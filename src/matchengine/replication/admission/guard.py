@@ -7,6 +7,7 @@ would not do: gRPC does not show it the certificate.
 from __future__ import annotations
 
 import asyncio
+import gc
 import inspect
 from collections.abc import Awaitable, Callable
 from functools import lru_cache
@@ -16,13 +17,10 @@ import grpc
 from google.protobuf.message import Message
 
 from matchengine.errors import BusyError
-from matchengine.replication.admission.background_calls import is_in_background
-from matchengine.replication.admission.call_limits import CallLimits
 from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEMORY
+from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
-from matchengine.replication.admission.fair_turns import TURNS, FairTurns
-from matchengine.replication.admission.open_calls import OpenCalls, counting
-from matchengine.replication.admission.young_garbage import YoungGarbage
+from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.auth.method_roles import LeastRole, least_role
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
@@ -37,6 +35,12 @@ _CALLER_KEY: Final = "matchengine-caller"
 
 #: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
 _REQUEST_S: Final = 10.0
+
+#: gRPC leaves a reference cycle behind for each call.  Left alone, some thousand of them start a collection that visits
+#: all new streams at once, while orders wait.  The objects of so many calls take about a millisecond.
+_CALLS_PER_COLLECTION: Final = 32
+#: Python counts these collections of generation 0, but begins none of generation 1 because of them.
+_CALLS_PER_OLDER_COLLECTION: Final = 1024 * _CALLS_PER_COLLECTION
 
 #: Where a handler has its method, by whether requests and responses are streams.
 _KINDS: Final = {
@@ -77,7 +81,7 @@ class Guard:
     """Admits calls to the services of one server: of those whose role suffices, and who keep to the ``limits``.
 
     ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
-    in ``calls``, and wait for their ``turns``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
+    in ``calls``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
     methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
     certificates.
     """
@@ -87,7 +91,6 @@ class Guard:
         identify: FindIdentity | None,
         limits: CallLimits,
         calls: OpenCalls,
-        turns: FairTurns,
         observe: Callable[[Serve, str, bool], Serve] | None = None,
         expiring: ExpiringCalls | None = None,
     ) -> None:
@@ -96,8 +99,7 @@ class Guard:
         self._identify = identify
         self._limits = limits
         self._calls = calls
-        self._turns = turns
-        self._garbage = YoungGarbage()
+        self._served = 0
         self._services: set[str] = set()
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
@@ -112,15 +114,17 @@ class Guard:
         behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
 
         async def serve(requests: Any, context: CallContext) -> Any:
-            self._garbage.count_call()
+            self._collect_garbage()
             found = None if self._identify is None else self._identify(context)
             call = _Call(context, found, requests if handler.request_streaming else None)
             if call.connection:
                 self._calls.begin(call.connection, "" if found is None else call.client)
             elif call.is_node:
-                self._calls.note_node(context.peer())
+                self._calls.of_nodes.add(context.peer())
             try:
-                await self._admit(call, method, least)
+                await self._read_request(call)
+                await self._authorize(call, method, least)
+                await self._count(call)
                 if self._expiring is None or found is None:
                     return await behaviour(call.request, context)
                 return await self._expiring.serve(found, context, lambda: behaviour(call.request, context))
@@ -132,7 +136,6 @@ class Guard:
             finally:
                 if call.counted_bytes is not None:
                     self._limits.end(call.client, call.counted_bytes)
-                    self._turns.answer(call.client)
 
         is_single = not (handler.request_streaming or handler.response_streaming)
         served = serve if self._observe is None or least is AccessRole.NODE else self._observe(serve, method, is_single)
@@ -140,20 +143,12 @@ class Guard:
         make: Any = grpc.stream_stream_rpc_method_handler
         if not handler.response_streaming:
             make = grpc.stream_unary_rpc_method_handler
-        return make(served, counting(handler.request_deserializer), handler.response_serializer)
+        return make(served, handler.request_deserializer, handler.response_serializer)
 
-    async def _admit(self, call: _Call, method: str, least: LeastRole) -> None:
-        """Return when the call may be served; ends it otherwise."""
-        try:
-            await self._read_request(call)
-            await self._authorize(call, method, least)
-            await self._count(call)
-        except asyncio.CancelledError:
-            self._count_given_up(call)
-            raise
-        finally:
-            if call.client:
-                self._turns.count(call.client)  # also a call that is not served takes time
+    def _collect_garbage(self) -> None:
+        self._served += 1
+        if not self._served % _CALLS_PER_COLLECTION and gc.isenabled():
+            gc.collect(0 if self._served % _CALLS_PER_OLDER_COLLECTION else 1)
 
     async def _read_request(self, call: _Call) -> None:
         """Read the request of a method that has one; ends the call if it does not come."""
@@ -166,13 +161,7 @@ class Guard:
         except TimeoutError:
             code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
         if call.request is None or call.request is grpc.aio.EOF:
-            self._count_given_up(call)
             await call.context.abort(code, text)
-
-    def _count_given_up(self, call: _Call) -> None:
-        if call.connection and not call.is_given_up:
-            call.is_given_up = True
-            self._calls.given_up.count(call.connection)
 
     async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
         """End the call if the role of its caller does not suffice."""
@@ -187,7 +176,7 @@ class Guard:
         CALLER.set(str(found))
 
     async def _count(self, call: _Call) -> None:
-        """Count the call against the limits of its client, and wait for its turn; ends it if a limit is reached."""
+        """Count the call against the limits of its client; ends it if a limit is reached."""
         client = call.client
         if not client:
             return
@@ -201,14 +190,8 @@ class Guard:
         call.counted_bytes = size
         CLIENT.set(client)
         REQUEST_MEMORY.set(self._limits.memory_of(client))
-        TURNS.set(self._turns)
         if wait_s:
             await asyncio.sleep(wait_s)
-        # Reading the metadata takes time, and without a busy client no call goes first.
-        if self._turns.has_busy_client and is_in_background(call.context):
-            await self._turns.go_on(client)
-        elif not self._turns.ask(client):
-            await self._turns.wait_in_line(client)
 
 
 class _Call:
@@ -224,7 +207,6 @@ class _Call:
         self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.
         self.counted_bytes: int | None = None
-        self.is_given_up = False
 
 
 def _as_coroutine(behaviour: Any) -> Serve:

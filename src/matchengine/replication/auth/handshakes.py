@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final, cast
 
 #: A handshake takes a few round trips.
@@ -27,7 +27,7 @@ class Handshakes:
 
     ``choose_context()`` has the TLS context of the next connection, which gets its protocol when its handshake is
     complete.  If there are more than ``most()`` handshakes, the oldest ones end: clients that are honest need theirs
-    only for a moment.  ``on_failure(host)`` is called for each that is not completed.
+    only for a moment.
     """
 
     def __init__(
@@ -35,9 +35,7 @@ class Handshakes:
         choose_context: Callable[[], ssl.SSLContext],
         make_protocol: Callable[[], asyncio.Protocol],
         most: Callable[[], int],
-        on_failure: Callable[[str], None] = lambda _: None,
     ) -> None:
-        self.on_failure = on_failure
         self.choose_context = choose_context
         self.make_protocol = make_protocol
         self._most = most
@@ -47,10 +45,6 @@ class Handshakes:
     def __call__(self) -> asyncio.Protocol:
         """The protocol of a new connection."""
         return _Handshake(self)
-
-    def in_flight(self) -> Iterable[_Handshake]:
-        """The handshakes that have not ended."""
-        return self._open
 
     def add(self, handshake: _Handshake) -> None:
         """A client has connected."""
@@ -78,11 +72,9 @@ class _Handshake(asyncio.Protocol):
 
     def __init__(self, port: Handshakes) -> None:
         self._port = port
-        self._has_begun = self._is_complete = False
-        self.host = ""
+        self._has_begun = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.host = host_of_peer(transport)
         try:
             self._socket = transport.get_extra_info("socket").dup()
         except OSError:
@@ -100,14 +92,11 @@ class _Handshake(asyncio.Protocol):
             await asyncio.get_running_loop().connect_accepted_socket(
                 self._port.make_protocol, self._socket, ssl=context, ssl_handshake_timeout=HANDSHAKE_S
             )
-            self._is_complete = True
 
     def _ended(self, _: asyncio.Task[None]) -> None:
         self._port.remove(self)
         if not self._has_begun:
             self._socket.close()
-        if not self._is_complete:
-            self._port.on_failure(self.host)
 
     def drop(self) -> None:
         """End the connection."""

@@ -44,7 +44,7 @@ class Channels:
 
     When the files in the directory have changed, new calls get new channels, which show the new certificate.
     Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
-    For ``max_unread_bytes`` and ``background`` see :func:`transport.grpc_endpoints.service_channel`.
+    For ``max_unread_bytes`` see :func:`transport.grpc_endpoints.service_channel`.
     """
 
     def __init__(
@@ -52,11 +52,9 @@ class Channels:
         tls: TlsPath = "",
         max_unread_bytes: int | None = None,
         *,
-        background: bool = False,
         cluster: ClusterIdentity | None = None,
     ) -> None:
         self.cluster = cluster or ClusterIdentity()
-        self._background = background
         self._max_unread_bytes = max_unread_bytes
         self._directory = os.fspath(tls)
         self._tls = TlsDirectory(tls) if tls else None
@@ -73,7 +71,7 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            channel = service_channel(address, self._tls, self._max_unread_bytes, background=self._background)
+            channel = service_channel(address, self._tls, self._max_unread_bytes)
             channel = self._channels[address] = for_cluster(channel, lambda: self.cluster.id)
         return channel
 

@@ -18,7 +18,6 @@ from typing import Final, Protocol
 import grpc
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
-from matchengine.replication.admission.looks import next_look
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure
@@ -152,7 +151,7 @@ class ClockWatch:
         while True:
             await self._compare(is_urgent=False)
             self._doubt.set()
-            await next_look(_INTERVAL_S if self._comparison else _FIRST_S)
+            await asyncio.sleep(_INTERVAL_S if self._comparison else _FIRST_S)
 
     async def _compare(self, *, is_urgent: bool) -> None:
         """Ask the voters, and put the result in force."""

@@ -6,14 +6,9 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from matchengine.replication.admission.fair_turns import FairTurns
-
 
 class LoopScheduler:
-    """Made before the loop runs, and used on its thread; clients share the loop by ``turns``."""
-
-    def __init__(self, turns: FairTurns) -> None:
-        self._turns = turns
+    """Made before the loop runs, and used on its thread."""
 
     def soon(self, action: Callable[[], None]) -> None:
         """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
@@ -29,8 +24,7 @@ class LoopScheduler:
 
     def is_urgent(self) -> bool:
         """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
-        return self._turns.is_giving_way
+        return False
 
     def begin_group(self) -> None:
         """See :class:`matchengine.replication.ingress.grouping.Scheduler`."""
-        self._turns.replicate()

@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 
 import grpc
 
+from matchengine.compat import OldRaftNodeMembers
 from matchengine.errors import (
     BusyError,
     MachineError,
@@ -22,15 +23,11 @@ from matchengine.errors import (
     StoppedError,
     text_of,
 )
-from matchengine.replication.admission.call_limits import CallLimits
+from matchengine.replication.admission.connections import ConnectionLimits
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
-from matchengine.replication.admission.fair_turns import FairTurns
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
-from matchengine.replication.admission.open_calls import OpenCalls
-from matchengine.replication.admission.pauses import Pauses, Turn
-from matchengine.replication.admission.port_watch import PortWatch
+from matchengine.replication.admission.quotas import CallLimits, Pauses, SessionLimit, Turn
 from matchengine.replication.admission.request_memory import NodeMemory
-from matchengine.replication.admission.session_limit import SessionLimit
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.backends.choose import make_backend, reserve_ports
@@ -87,7 +84,7 @@ class Endpoint(Protocol):
         ...
 
 
-class RaftNode:
+class RaftNode(OldRaftNodeMembers):
     """One server of a cluster that replicates ``machine``.
 
     All methods belong to the event loop that called :meth:`start`.  A fatal error (a failing
@@ -111,17 +108,16 @@ class RaftNode:
         self._backend = make_backend(config, machine, self, self.tls)
         #: What the cluster's members can execute; see ``docs/levels.md``.
         self.feature_levels = FeatureLevels(self, lambda: self._backend.has_founded, config.feature_level)
-        #: Shares the event loop between clients.
-        self.turns = FairTurns(config.quiet_share / 100)
-        scheduler = LoopScheduler(self.turns)
+        scheduler = LoopScheduler()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
         self._proposals = GroupedProposals(self._propose, scheduler)
         #: Limits of clients that hold for gRPC and for other endpoints together.
         self.session_limit = SessionLimit(config.client_sessions, self.read_index)
         self.request_memory = NodeMemory(config.request_memory * 2**20)
-        self.port_watch = PortWatch(config, self.status)
-        self._calls = OpenCalls()
+        self.connection_limits = ConnectionLimits(
+            config.connections, config.memory * 2**20, has_certificates=bool(self.tls)
+        )
         self._pauses = Pauses()
         self._copying = asyncio.Lock()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
@@ -193,7 +189,7 @@ class RaftNode:
         expiring = None if self.tls is None else ExpiringCalls(self.tls, is_forwarded=is_forwarded)
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
-        services = services_of(self._server, Guard(identify, limits, self._calls, self.turns, observe, expiring))
+        services = services_of(self._server, Guard(identify, limits, self.connection_limits.calls, observe, expiring))
         self._backend.add_to(services)
         for add in self._services:
             add(self, services)
@@ -201,7 +197,7 @@ class RaftNode:
         await self._bind(address, None if is_forwarded else self.tls)
         for endpoint in self._endpoints:
             await endpoint.start()
-        self._limit_connections(address)
+        self.run_until_stopped(self.connection_limits.enforce(address))
         # gRPC logs an error if its start is cancelled, as by a SIGTERM; the start is quick.
         await asyncio.shield(self._server.start())
 
@@ -211,13 +207,6 @@ class RaftNode:
             add_port(self._server, address, tls)
         except RuntimeError as error:
             raise OSError(await asyncio.to_thread(bind_failure, field, address)) from error
-
-    def _limit_connections(self, address: str) -> None:
-        """With HashiCorp's backend, clients are connected to its process, which has watches of its own."""
-        self.run_until_stopped(self.port_watch.over_memory())
-        port = address.rpartition(":")[2]
-        if port.isdigit():
-            self.run_until_stopped(self.port_watch.over_grpc(int(port), self._calls))
 
     async def stop(self) -> None:
         """Hand leadership over if possible, then stop; does nothing if the node does not run."""

@@ -132,14 +132,13 @@ class OrderConnection:
 
     ``caller`` is the identity in the client's certificate, ``""`` without one.  ``session_id`` is 0 without an open
     session.  ``is_over`` after the last frame was written.  ``memory`` holds the requests without an answer.
-    ``has_asked`` after the first well-formed request.
     """
 
     def __init__(self, node: OrderEntry, link: Link, limits: ConnectionLimits = CONNECTION_LIMITS) -> None:
         self.caller = ""
         self.memory = RequestMemory()
         self.session_id = 0
-        self.is_over = self.has_asked = False
+        self.is_over = False
         self._node = node
         self._link = link
         self._limits = limits
@@ -198,11 +197,6 @@ class OrderConnection:
             self._take(*frame)
         return not self._must_wait
 
-    @property
-    def held_bytes(self) -> int:
-        """The size of the requests that have no answer, or were not taken yet."""
-        return self._unanswered_bytes + self._reader.size
-
     def _rested(self) -> None:
         self._is_resting = False
         self._read_on()
@@ -228,7 +222,7 @@ class OrderConnection:
             self._propose(request)
             return
         self._require_session(kind, is_open=not isinstance(request, Open | Resume))
-        self._is_changing, self.has_asked = not isinstance(request, KeepAlive), True
+        self._is_changing = not isinstance(request, KeepAlive)
         self._node.ask(request, self.session_id, self.caller, self._add(request, len(body)).settle)
 
     def _propose(self, orders: Orders) -> None:

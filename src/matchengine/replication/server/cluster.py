@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from matchengine.replication.admission.memory_watch import resident_bytes
+from matchengine.replication.admission.memory_limit import resident_bytes
 from matchengine.replication.auth.directory import current
 from matchengine.replication.contracts.levels import MAX_LEVEL, Levels
 from matchengine.replication.contracts.state_machine import Hashable, begin_state_hash

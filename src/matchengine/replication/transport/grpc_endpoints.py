@@ -10,7 +10,6 @@ from typing import Any, Final, TypeAlias, cast
 
 import grpc
 
-from matchengine.replication.admission.background_calls import InBackground
 from matchengine.replication.admission.guard import Guard
 from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
@@ -88,17 +87,16 @@ _TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
 def service_channel(
-    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None, *, background: bool = False
+    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None
 ) -> grpc.aio.Channel:
     """A channel to the services of the node at ``address``, for clients and for other nodes.
 
     ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
-    With ``background``, its calls are marked as in :mod:`matchengine.replication.admission.background_calls`.
     """
     options = dict(_SERVICE_OPTIONS)
     if max_unread_bytes is not None:
         options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
-    return _channel(address, tuple(options.items()), tls, ANY_NODE, [InBackground()] if background else None)
+    return _channel(address, tuple(options.items()), tls, ANY_NODE)
 
 
 def peer_channel(
@@ -113,18 +111,16 @@ def peer_channel(
     return _channel(address, (*_PEER_OPTIONS, (_CONNECT_MS, connect_ms)), tls, host_of(server_id))
 
 
-def _channel(
-    address: str, options: _Options, tls: TlsDirectory | None, host: str, interceptors: list[InBackground] | None = None
-) -> grpc.aio.Channel:
+def _channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
     """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
-        return grpc.aio.insecure_channel(address, options=options, interceptors=interceptors)
+        return grpc.aio.insecure_channel(address, options=options)
     own = tls.current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
     options = (*options, ("grpc.ssl_target_name_override", host))
-    return grpc.aio.secure_channel(address, credentials, options, interceptors=interceptors)
+    return grpc.aio.secure_channel(address, credentials, options)
 
 
 def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Server:

@@ -150,8 +150,7 @@ class ExchangeReader:
     With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
     megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
 
-    ``background`` is for a program that polls.  Busy clients of a node then do not give way to its reads, which saves
-    them throughput, and a read takes longer beside them (``docs/security.md``).
+    ``background`` has no effect.
 
     A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
     the caller and to that trader.
@@ -172,7 +171,8 @@ class ExchangeReader:
         self.account = account
         self.trader = trader
         self._addresses = parse_addresses(addresses)
-        self._channels = Channels(tls, max_unread_bytes, background=background, cluster=cluster)
+        compat.no_effect("background=", is_used=background)
+        self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
         self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)

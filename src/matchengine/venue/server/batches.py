@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from matchengine.errors import BusyError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
-from matchengine.replication.admission.client_rate import ClientRate
+from matchengine.replication.admission.quotas import ClientRate
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.checks import require_at_most

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import IS_COMPILED
-from matchengine.replication.admission.looks import next_look
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
 from matchengine.replication.sessions import SessionMachine, SessionStatus
@@ -78,7 +77,7 @@ async def end_orders(node: RaftNode) -> None:
     changed = asyncio.Event()
     node.on_leadership(lambda _: changed.set())
     while True:
-        await next_look(_INTERVAL_S)
+        await asyncio.sleep(_INTERVAL_S)
         if not node.is_leader:
             changed.clear()
             await changed.wait()

@@ -10,9 +10,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.errors import BusyError, ForbiddenError, StoppedError
-from matchengine.replication.admission.connection_limit import most_connections
-from matchengine.replication.admission.floods import Floods
-from matchengine.replication.admission.memory_watch import Holder
+from matchengine.replication.admission.connections import max_connections
+from matchengine.replication.admission.memory_limit import ClientConnection
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.auth.contexts import expiry_in, identity_in, server_contexts
 from matchengine.replication.auth.expiry import CertificateExpiry
@@ -33,8 +32,6 @@ logger = logging.getLogger(__name__)
 _REFUSED_CONNECTIONS: Final = 64
 #: Clients that connect at the same time, as after an election.
 _BACKLOG: Final = 1024
-#: About what a connection takes by itself, with the buffers of TLS.
-_OWN_BYTES: Final = 64 * 1024
 _LOOK_S: Final = 1.0
 #: How long the port waits for the end of its connections when it stops, in seconds.
 _CLOSE_S: Final = 3.0
@@ -52,17 +49,14 @@ class OrderEntryPort:
     def __init__(self, node: RaftNode, address: str, rate: OrderRate) -> None:
         self.order_entry = BinaryOrderEntry(node, rate)
         self.memory = node.request_memory
-        self.turns = node.turns
         self._node = node
         self._address = address
         self._clients: set[_Client] = set()
-        self._max_clients = most_connections(node.config.connections)
-        #: Connections that end without a request, by host.  Each costs the event loop more than an order.
-        self._unused = Floods()
+        self._max_clients = max_connections(node.config.connections)
         self._handshakes = None
         if node.tls:
             contexts = server_contexts(node.tls)
-            self._handshakes = Handshakes(contexts, lambda: _Client(self), self._most_handshakes, self._count_unused)
+            self._handshakes = Handshakes(contexts, lambda: _Client(self), self._most_handshakes)
         self._server: asyncio.Server | None = None
         self._is_stopping = False
         node.on_leadership(self._leadership_changed)
@@ -79,9 +73,7 @@ class OrderEntryPort:
         except OSError as error:
             raise OSError(await asyncio.to_thread(bind_failure, "order_entry", self._address)) from error
         self._node.run_until_stopped(self._watch())
-        self._node.run_until_stopped(
-            self._node.port_watch.over_order_entry(int(port), self._holders, self._unused.next)
-        )
+        self._node.connection_limits.memory.ports.append(self._connections)
 
     async def stop(self) -> None:
         """See :class:`matchengine.replication.host.raft_node.Endpoint`."""
@@ -110,14 +102,8 @@ class OrderEntryPort:
                 client.connection.fail(StoppedError(str(own or client.expiry)))
             client.look(now_s)
 
-    async def _holders(self) -> list[Holder]:
-        handshakes = () if self._handshakes is None else self._handshakes.in_flight()
-        strangers = [Holder(each.host, _OWN_BYTES, each.drop) for each in handshakes]
-        return strangers + [client.holder() for client in self._clients]
-
-    def _count_unused(self, host: str) -> None:
-        if host:
-            self._unused.count(host)
+    async def _connections(self) -> list[ClientConnection]:
+        return [ClientConnection(each.connection.caller or each.host, 0, each.drop) for each in self._clients]
 
     def _leadership_changed(self, leading: bool) -> None:
         if not leading:
@@ -140,8 +126,6 @@ class OrderEntryPort:
     def remove(self, client: _Client) -> None:
         """A connection has ended."""
         self._clients.discard(client)
-        if not client.connection.has_asked:
-            self._count_unused(client.host)
 
 
 class _Client(asyncio.Protocol):
@@ -151,7 +135,7 @@ class _Client(asyncio.Protocol):
         self._port = port
         self._loop = asyncio.get_running_loop()
         self.connection = OrderConnection(port.order_entry, self)
-        self._name = self.host = ""
+        self.host = ""
         self.expiry: CertificateExpiry | None = None
         self._watch = ConnectionWatch(self.connection, self._loop.time())
 
@@ -170,7 +154,6 @@ class _Client(asyncio.Protocol):
             self.expiry = expiry_in(certificate)
         client = self.connection.caller or str(transport.get_extra_info("peername"))
         self.connection.memory = RequestMemory(node=self._port.memory, client=client)
-        self._name = client
 
     def _identify(self, identity: Identity | None) -> None:
         if identity is None or identity.role < AccessRole.TRADER:
@@ -180,8 +163,6 @@ class _Client(asyncio.Protocol):
             self.connection.caller = str(identity)
 
     def data_received(self, data: bytes) -> None:
-        if self._port.turns.has_busy_client:
-            self._port.turns.ask(self._name)  # to go first if it is quiet; it never waits
         self.connection.received(data)
 
     def pause_writing(self) -> None:
@@ -198,7 +179,6 @@ class _Client(asyncio.Protocol):
 
     def write(self, data: bytes) -> None:
         """See :class:`matchengine.replication.ingress.order_connection.Link`."""
-        self._port.turns.answer(self._name)
         if not self._transport.is_closing():  # otherwise asyncio logs a line for every answer to a client that has gone
             self._transport.write(data)
 
@@ -241,11 +221,6 @@ class _Client(asyncio.Protocol):
             place = self._transport.get_extra_info("peername")
             logger.warning(text, {"client": entry.name_of(session_id), "address": place, "reason": reason})
             self.drop()
-
-    def holder(self) -> Holder:
-        """What the node holds for this connection."""
-        size = _OWN_BYTES + self.connection.held_bytes + self._transport.get_write_buffer_size()
-        return Holder(self.connection.caller or self.host, size, self.drop)
 
     def drop(self) -> None:
         """End the connection without a word."""

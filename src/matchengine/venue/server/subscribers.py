@@ -145,7 +145,6 @@ class Subscribers:
         Raises an error if the node has lost the cluster or is far behind, so that the client goes to another one.
         """
         if feed.sequence > sequence:
-            await self._node.turns.go_on(feed)
             return True
         listings = self._engine.listings
         try:
@@ -166,11 +165,13 @@ class Subscribers:
             del waiting[woken]
 
     def _wake(self, feed: Feed) -> int:
-        """Let the subscribers of a feed go on, each in its turn; returns their number, or 0 if none waits."""
+        """Let the subscribers of a feed go on; returns their number, or 0 if none waits."""
         waiting = self._updates.pop(feed, None)
         if not waiting:
             return 0
-        self._node.turns.give(feed, waiting)
+        for woken in waiting:
+            if not woken.done():  # its call may have been cancelled
+                woken.set_result(None)
         return feed.subscribers
 
     async def require_current(self, reached: Iterable[tuple[Feed, int]]) -> None:

@@ -8,9 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from matchengine.errors import BusyError
-from matchengine.replication.admission import pauses
+from matchengine.replication.admission import quotas
 from matchengine.replication.admission.caller import CLIENT
-from matchengine.replication.admission.pauses import AT_ONCE_S, SHARE, TIMEOUT_S, Pauses
+from matchengine.replication.admission.quotas import MAX_PAUSE_DELAY_S, PAUSE_BURST_S, PAUSE_SHARE, Pauses
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Failure, Outcome
 from matchengine.replication.host.raft_node import RaftNode
@@ -36,8 +36,8 @@ class Time:
 @pytest.fixture
 def time(monkeypatch):
     time = Time()
-    monkeypatch.setattr(pauses.time, "monotonic", time.monotonic)
-    monkeypatch.setattr(pauses.asyncio, "sleep", time.sleep)
+    monkeypatch.setattr(quotas.time, "monotonic", time.monotonic)
+    monkeypatch.setattr(quotas.asyncio, "sleep", time.sleep)
     return time
 
 
@@ -55,18 +55,18 @@ def test_a_client_makes_up_for_its_work(time):
         await work(stops, "eve", 0.2)
 
     asyncio.run(scenario())
-    first = (0.2 - AT_ONCE_S) / SHARE
-    assert time.slept == pytest.approx([0.0, first, 0.2 / SHARE, 0.0])
+    first = (0.2 - PAUSE_BURST_S) / PAUSE_SHARE
+    assert time.slept == pytest.approx([0.0, first, 0.2 / PAUSE_SHARE, 0.0])
 
 
 def test_a_client_that_took_too_much_is_refused_alone(time):
     async def scenario():
         stops = Pauses()
-        await work(stops, "tom", 2 * TIMEOUT_S * SHARE)
-        with pytest.raises(BusyError, match=r"standstills: tom has taken more .* try again in 20 s"):
+        await work(stops, "tom", 2 * MAX_PAUSE_DELAY_S * PAUSE_SHARE)
+        with pytest.raises(BusyError, match=r"pauses: tom has taken more .* try again in 20 s"):
             await work(stops, "tom", 0)
         await work(stops, "eve", 0)
-        time.now += 2 * TIMEOUT_S
+        time.now += 2 * MAX_PAUSE_DELAY_S
         await work(stops, "tom", 0)
 
     asyncio.run(scenario())
@@ -175,9 +175,9 @@ def test_a_client_has_one_turn_at_a_time():
     assert asyncio.run(scenario()) == (1, 5)
 
 
-@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / pauses.COPY_SHARE), (0.5, 0.5 / SHARE + 2)])
+@pytest.mark.parametrize(("copy_s", "wait_s"), [(0.01, 0.01 / quotas.COPY_SHARE), (0.5, 0.5 / PAUSE_SHARE + 2)])
 def test_a_copy_of_the_state_counts_more_but_not_without_a_bound(time, monkeypatch, copy_s, wait_s):
-    monkeypatch.setattr(pauses.time, "thread_time", iter((0.0, copy_s)).__next__)
+    monkeypatch.setattr(quotas.time, "thread_time", iter((0.0, copy_s)).__next__)
 
     async def scenario():
         stops = Pauses()
@@ -187,4 +187,4 @@ def test_a_copy_of_the_state_counts_more_but_not_without_a_bound(time, monkeypat
         await work(stops, "tom", 0)
 
     asyncio.run(scenario())
-    assert time.slept == pytest.approx([0.0, wait_s - AT_ONCE_S / SHARE])
+    assert time.slept == pytest.approx([0.0, wait_s - PAUSE_BURST_S / PAUSE_SHARE])

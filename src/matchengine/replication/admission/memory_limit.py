@@ -1,0 +1,103 @@
+"""Ends the connections of clients when the process has more resident memory than ``--memory``.
+
+No quota sees what gRPC buffers: requests that are incomplete or unread, and answers that the client does not take.
+That grows with the number of calls, so the client with the most goes first, and all clients if that is not enough.
+What remains then is the process's own, such as the state, and the threshold moves above it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import gc
+import logging
+import os
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from typing import Final, NamedTuple
+
+logger = logging.getLogger(__name__)
+
+_STATM: Final = "/proc/self/statm"
+#: Polls for which connections are ended before more are: their memory is free only when all their calls have ended.
+_POLLS: Final = 10
+
+
+class ClientConnection(NamedTuple):
+    """A connection of ``client``, a certificate or a host, with so many open ``calls``."""
+
+    client: str
+    calls: int
+    end: Callable[[], None]
+
+
+def resident_bytes() -> int:
+    """Resident memory of this process; 0 where the system does not report it."""
+    try:
+        # Without a buffer and a decoder, which would take most of the time.
+        with open(_STATM, "rb", buffering=0) as file:
+            pages = int(file.read(256).split()[1])
+    except OSError:
+        return 0
+    return pages * os.sysconf("SC_PAGESIZE")
+
+
+def of_heaviest_client(connections: list[ClientConnection]) -> list[ClientConnection]:
+    """Those of the client that has the most connections and calls."""
+    weights = Counter[str]()
+    for each in connections:
+        weights[each.client] += 1 + each.calls
+    heaviest = max(weights, key=weights.__getitem__, default=None)
+    return [each for each in connections if each.client == heaviest]
+
+
+class MemoryLimit:
+    """Keeps the process at ``max_bytes``, 0: at any size.  Each of the ``ports`` lists its clients' connections."""
+
+    POLL_S: Final = 0.05
+
+    def __init__(self, max_bytes: int) -> None:
+        self.ports: list[Callable[[], Awaitable[list[ClientConnection]]]] = []
+        self._max_bytes = self._threshold = max_bytes
+
+    async def check(self) -> None:
+        """Return when the process is below the threshold."""
+        if not self._max_bytes:
+            return
+        is_over = resident_bytes() > self._threshold
+        if is_over and (await self._shed(of_heaviest_client) or await self._shed(list)):
+            return
+        used = resident_bytes()
+        # Clients keep a sixteenth of the limit beside a process that has outgrown it.
+        above_used = max(self._max_bytes, used + self._max_bytes // 16)
+        self._threshold = above_used if is_over else min(self._threshold, above_used)
+        if is_over:
+            text = "the process needs %(own)d MiB for itself, and the limit is %(most)d: raise --memory"
+            logger.warning(text, {"own": used // 2**20, "most": self._max_bytes // 2**20})
+
+    async def _shed(self, choose: Callable[[list[ClientConnection]], list[ClientConnection]]) -> bool:
+        """End the chosen connections, also when they come back; returns whether that has freed enough."""
+        for _ in range(_POLLS):
+            await asyncio.to_thread(_trim)
+            if (used := resident_bytes()) <= self._threshold:
+                return True
+            chosen = choose([each for port in self.ports for each in await port()])
+            for each in chosen:
+                each.end()
+            if chosen:
+                text = (
+                    "ended %(count)d connections, one of them of %(client)s: the node has %(used)d MiB, and the limit "
+                    "is %(most)d (--memory)"
+                )
+                sizes = {"used": used // 2**20, "most": self._max_bytes // 2**20}
+                logger.warning(text, {"count": len(chosen), "client": chosen[0].client, **sizes})
+            await asyncio.sleep(self.POLL_S)
+        gc.collect()  # what has ended may be part of a cycle, and a node collects old ones rarely
+        return False
+
+
+def _trim() -> None:
+    """Return free memory to the system."""
+    library = ctypes.CDLL(None)
+    if hasattr(library, "malloc_trim"):  # only glibc has it
+        library.malloc_trim(0)
