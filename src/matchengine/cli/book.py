@@ -1,4 +1,4 @@
-"""``matchengine book``."""
+"""``matchengine book`` and ``matchengine quote``."""
 
 from __future__ import annotations
 
@@ -47,7 +47,6 @@ def book(
 
 
 # --- quote ---------------------------------------------------------------------------------
-# ``matchengine quote``.
 
 
 def quote(

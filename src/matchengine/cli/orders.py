@@ -1,4 +1,4 @@
-"""``matchengine submit``, ``cancel``, ``cancel-all``, ``reduce``, ``replace`` and ``order``."""
+"""``matchengine submit``, ``cancel``, ``cancel-all``, ``reduce``, ``replace`` and ``order``, and their client."""
 
 from __future__ import annotations
 
@@ -411,7 +411,6 @@ def _not_open(order: pb.OrderResponse, account: int, cl_ord_id: int | str, order
 
 
 # --- order client --------------------------------------------------------------------------
-# The client of the commands that send and change orders: it shows their reports, and why one was rejected.
 
 
 class OrderClient(ExchangeClient):

@@ -1,4 +1,4 @@
-"""What the operator of a gateway says about the session of one client."""
+"""The settings of one client's FIX session, and its daily or weekly schedule by the clocks of a time zone."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from matchengine.exchange.types import SelfTrade
 from matchengine.gateways.fix.fix_session import SECOND
 
 # --- schedule ------------------------------------------------------------------------------
-# When a FIX session is open: each day or each week, by the clocks of a time zone.
 
 DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 

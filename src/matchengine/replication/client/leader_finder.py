@@ -1,4 +1,4 @@
-"""Finds the leader among some addresses, and reads from any node."""
+"""Finds a node among some addresses: the leader, any that serves a read, or the first that is healthy."""
 
 from __future__ import annotations
 
@@ -159,7 +159,6 @@ async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str
 
 
 # --- connect -------------------------------------------------------------------------------
-# Chooses one of several nodes: the first that answers, or the first that reports a service as healthy.
 
 
 async def connect(addresses: Sequence[str], channels: Channels, timeout_s: float, service: str = "") -> str:

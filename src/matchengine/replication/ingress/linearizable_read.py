@@ -1,4 +1,9 @@
-"""Linearizable reads: get a read index from the leader, wait until it is applied here, and read between commands."""
+"""Linearizable reads: get a read index from the leader, wait until it is applied here, and read between commands.
+
+Rules of this file.  The reads of a follower share their requests for a read index.  A read gets the answer to a
+request that was sent after the read had arrived (thesis, section 6.4).  At most one request to the known leader is in
+flight.
+"""
 
 from __future__ import annotations
 
@@ -34,13 +39,8 @@ async def wait_readable(node: ReadSource, index: Index) -> Index:
 
 
 # --- shared reads --------------------------------------------------------------------------
-# Lets the reads of a follower share their questions to the leader.
-#
 # With a question for each read, some hundred reads take a busy leader longer than a question may take.  They would all
 # fail, be repeated by their clients, and fail again.
-#
-# Rules of this file.  A read gets the answer to a question that was sent after the read had arrived (thesis, section
-# 6.4).  One question to the known leader is in flight at most.
 
 
 class SharedReads:

@@ -1,4 +1,4 @@
-"""Applies committed entries to the state machine, and takes and restores its snapshots.
+"""Applies committed entries to the state machine, takes and restores its snapshots, and wakes the reads that wait.
 
 A machine's ``snapshot`` and ``restore``, and examinations of it, may take seconds.  They run on the worker, and newly
 committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk.
@@ -462,7 +462,6 @@ def write_snapshot(snapshots: SnapshotStore, meta: SnapshotMeta, chunks: Iterato
 
 
 # --- waiting reads -------------------------------------------------------------------------
-# Reads that wait for the state machine to apply an index.
 
 
 class WaitingReads:
@@ -500,8 +499,6 @@ class WaitingReads:
 
 
 # --- warm memory ---------------------------------------------------------------------------
-# Gets memory from the system before it is needed.
-#
 # The page faults of new memory take several times as long as a copy into it.  A node's allocator keeps what is freed,
 # for the thread that has used it (see ``runtime.run_node.keep_freed_memory``).
 

@@ -1,4 +1,4 @@
-"""The RaftAdmin service, as HashiCorp Raft nodes offer it.
+"""The RaftAdmin service, as HashiCorp Raft nodes offer it, with the keys and values of their ``Stats``.
 
 What changes the cluster answers at once with a token; its outcome, errors included, comes from Await.
 """
@@ -240,7 +240,6 @@ def add_admin(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
 
 
 # --- stats ---------------------------------------------------------------------------------
-# A node's status with the keys and values of HashiCorp Raft's ``Stats``.
 
 _STATE_NAMES: Final = {
     Role.FOLLOWER: "Follower",

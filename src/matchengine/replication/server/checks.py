@@ -1,4 +1,4 @@
-"""Rules on what clients send, checked before anything is proposed."""
+"""Checks of a request before anything is proposed: it parses, its fields are valid, and the feature level has it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,6 @@ def check_numbering(session_id: int, sequence: int, acknowledged: int) -> None:
 
 
 # --- level checks --------------------------------------------------------------------------
-# Refuses, before it gets into the log, what the cluster's feature level does not support yet.
 
 
 async def require_level(node: RaftNode, what: str, *, library: int = 0, machine: int = 0) -> None:

@@ -1,4 +1,4 @@
-"""The Sessions service: opening, keeping, closing and listing sessions through the log."""
+"""The Sessions service, which opens, keeps, closes and lists sessions, and the task that ends idle ones."""
 
 from __future__ import annotations
 
@@ -191,7 +191,6 @@ def add_sessions(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
 
 
 # --- idle sessions -------------------------------------------------------------------------
-# Ends idle sessions while a node leads, and logs on every node which sessions ended and why.
 
 logger = logging.getLogger(__name__)
 

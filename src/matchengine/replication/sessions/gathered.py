@@ -1,4 +1,4 @@
-"""The bytes of an entry that carries the commands of several sessions, and of its answer; from library level 2 on.
+"""An entry that carries the commands of several sessions: its bytes, execution and answer; from library level 2 on.
 
 The payload of a COMMANDS envelope has a row for each command, then the commands without gaps (little-endian)::
 
@@ -9,6 +9,10 @@ order in which the client sent them.
 
 The payload of the answer has the size of each command's answer as u64, then these answers.  Each is complete, as if the
 command had an entry of its own.
+
+Rules of this file: the commands are executed in their order, and each is admitted only when its turn has come,
+because an earlier one may have ended its session or be the same command.  How much one step does depends on the
+commands and their answers only, not on a clock.
 """
 
 from __future__ import annotations
@@ -82,11 +86,6 @@ def split_answers(answer: Answer, count: int) -> list[Answer]:
 
 
 # --- gathered execution --------------------------------------------------------------------
-# Executes the commands of several sessions that came in one entry.
-#
-# Rules of this file: the commands are executed in their order, and each is admitted only when its turn has come,
-# because an earlier one may have ended its session or be the same command.  How much one step does depends on the
-# commands and their answers only, not on a clock.
 
 #: Begins the command at this place of the entry, or answers it at once.
 Begin: TypeAlias = Callable[[SessionCommand, int], Answer | Execution]

@@ -1,4 +1,4 @@
-"""The interface between storage and the operating system.
+"""The interface between storage and the operating system, with a reserve of file descriptors.
 
 The log, the stable store, the snapshots and the data directory access the disk only through a :class:`FileSystem`, so a
 simulator can record calls, lose data or inject errors.  Its methods raise ``OSError``; a :class:`Fuse` turns the first
@@ -343,8 +343,6 @@ def open_directory(fs: FileSystem, path: Path) -> None:
 
 
 # --- spare files ---------------------------------------------------------------------------
-# File descriptors that a process keeps for its storage.
-#
 # Connections of clients may take all descriptors that a process can have.  A node that could not open its next file
 # then would stop, so anyone who can connect could stop a cluster.
 

@@ -1,4 +1,8 @@
-"""The file with which an operator forces a new configuration on a node."""
+"""``peers.json``, with which an operator forces a new configuration on a node after a lost quorum.
+
+It has either of HashiCorp Raft's two forms.  The newer is an array of objects with ``id``, ``address`` and, for a
+server without a vote, ``"non_voter": true``.  The older is an array of addresses of voters, which are also their ids.
+"""
 
 from __future__ import annotations
 
@@ -56,10 +60,6 @@ class PeersFile:
 
 
 # --- peers json ----------------------------------------------------------------------------
-# Parser for ``peers.json``, which sets the members after a lost quorum, in HashiCorp Raft's two forms.
-#
-# The newer form is an array of objects with ``id``, ``address`` and, for a server without a vote, ``"non_voter":
-# true``. The older form is an array of addresses of voters; the ids are equal to the addresses.
 
 
 class _Peer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -1,4 +1,4 @@
-"""Requests that wait for an answer, and the errors of calls."""
+"""Requests that wait for an answer, the errors of calls, and the log of peers that stop and resume answering."""
 
 from __future__ import annotations
 
@@ -59,7 +59,6 @@ class Pending:
 
 
 # --- reachability --------------------------------------------------------------------------
-# Logs when a peer stops answering, repeats it from time to time, and logs when the peer answers again.
 
 _logger = logging.getLogger(__name__)
 

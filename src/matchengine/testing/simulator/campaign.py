@@ -1,4 +1,4 @@
-"""Fresh seeds until the time is over, on several processes."""
+"""Runs fresh seeds on several processes until the time is over, and measures the branches that they reach."""
 
 from __future__ import annotations
 
@@ -90,7 +90,6 @@ def _note(found: Campaign, done: tuple[list[Result], float], progress: Callable[
 
 
 # --- coverage ------------------------------------------------------------------------------
-# Which branches of a package a piece of work reaches, where the coverage package is installed.
 
 
 class BranchCoverage:

@@ -1,4 +1,4 @@
-"""The machines of a simulation and the links between them."""
+"""The machines of a simulation, and the state of the links between them: cut, slow, lossy or duplicating."""
 
 from __future__ import annotations
 
@@ -65,7 +65,6 @@ class Links:
 
 
 # --- weather -------------------------------------------------------------------------------
-# The state of the simulated network: which links are cut or slow, and what is delayed, lost or duplicated.
 
 _USUAL_LATENCY: Final = (100, 1_500)
 

@@ -1,4 +1,4 @@
-"""The simulated network: what peers say to each other, as bytes of the real wire format, late, lost or twice.
+"""The simulated network: calls of peers and of clients, as bytes of the real wire format, late, lost or twice.
 
 A call ends with an answer, with a refused connection, or by its deadline, which is checked with every tick of the
 caller, as coarse as the caller's own clock.  Appends of one pair go through one stream: they keep their order
@@ -449,7 +449,6 @@ def brief(request: Request) -> str:
 
 
 # --- service call --------------------------------------------------------------------------
-# A call of a node's services, by a client or by another node.
 
 
 class ServiceCall:

@@ -1,4 +1,4 @@
-"""Runs one simulation: steps with faults, then a time without any, in which the cluster has to recover."""
+"""Runs one simulation under a watchdog: steps with faults, then a time without any, in which it has to recover."""
 
 from __future__ import annotations
 
@@ -281,7 +281,6 @@ def named(kinds: Sequence[str]) -> tuple[Fault, ...]:
 
 
 # --- watchdog ------------------------------------------------------------------------------
-# Ends a step that hangs because of an endless loop in the product.
 
 #: The timer strikes whenever this process has used so much CPU time; a step takes less than a thousandth of that.
 _INTERVAL_S: Final = 1.0

@@ -1,4 +1,7 @@
-"""Simulated time: one queue of events, sorted by microsecond, and within one by the order in which they were added."""
+"""Simulated time, and the trace of a run with one column for each node.
+
+Events are in one queue, sorted by microsecond, and within one by the order in which they were added.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,6 @@ class Timeline:
 
 
 # --- trace columns -------------------------------------------------------------------------
-# The trace of a run, with one column for each node.
 
 _WIDTH: Final = 36
 #: The column for what happens to no single node: faults, clients, operators.

@@ -1,4 +1,4 @@
-"""Judges the history of an instrument, together with what subscribers have seen of it."""
+"""Judges the history of an instrument with what subscribers have seen of it, during a run and at its end."""
 
 from __future__ import annotations
 
@@ -63,7 +63,6 @@ def _finding(judgement: Judgement) -> Finding:
 
 
 # --- early checks --------------------------------------------------------------------------
-# Checks while a run goes on, so that it can end with the first failure.
 
 #: Instruments that were listed last: those that are traded, and those before them.
 _NEWEST: Final = 8

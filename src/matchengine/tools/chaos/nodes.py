@@ -1,4 +1,4 @@
-"""Places with a network namespace, a disk and a node process, and the cluster of these nodes."""
+"""The cluster of a chaos run: each node's network namespace, disk, process, backend and certificate."""
 
 from __future__ import annotations
 
@@ -185,7 +185,6 @@ async def occupied(place: Place) -> AsyncIterator[None]:
 
 
 # --- backend choice -------------------------------------------------------------------------
-# The backend of each node: matchengine, hashicorp, or both in one cluster.
 
 
 class BackendChoice:
@@ -215,7 +214,6 @@ def backends_named(names: Sequence[str]) -> tuple[BackendChoice, ...]:
 
 
 # --- certificates --------------------------------------------------------------------------
-# Certificates for the nodes and clients of a run.
 
 #: The package that makes them, which is optional.
 _PACKAGE: Final = "cryptography"

@@ -1,4 +1,4 @@
-"""Run a plan on an engine in this process, or on nodes whose leader is killed."""
+"""Run a plan on an engine in this process, or on nodes whose leader is killed or hands over to the other backend."""
 
 from __future__ import annotations
 
@@ -268,7 +268,6 @@ class _Killer:
 
 
 # --- leaders -------------------------------------------------------------------------------
-# The leaders during a replay, and the handover that lets both engines of a mixed cluster lead.
 
 
 class Leaders:

@@ -1,4 +1,4 @@
-"""The bridge's sockets: a private directory, a listener, and the connection that lives as long as the node."""
+"""The bridge's sockets, its control connection, and the translation of the status that the Raft process reports."""
 
 from __future__ import annotations
 
@@ -158,7 +158,6 @@ class Control(asyncio.Protocol):
 
 
 # --- status --------------------------------------------------------------------------------
-# Translates the status that the Raft process reports.
 
 _ROLES: Final = {"Leader": Role.LEADER, "Candidate": Role.CANDIDATE}
 

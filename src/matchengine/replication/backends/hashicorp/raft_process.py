@@ -1,4 +1,4 @@
-"""Finds, starts and ends the process that runs HashiCorp Raft."""
+"""Finds, starts and ends the process that runs HashiCorp Raft, with a watchdog for its messages."""
 
 from __future__ import annotations
 
