@@ -12,7 +12,7 @@ except ModuleNotFoundError as error:
     ) from error
 
 from matchengine.data.candles import candles
-from matchengine.data.live_tables import book, executions, trades
 from matchengine.data.order_flow import order_flow, send_orders
+from matchengine.data.tables import book, executions, trades
 
 __all__ = ["book", "candles", "executions", "order_flow", "send_orders", "trades"]

@@ -1,4 +1,4 @@
-"""Messages of the exchange as columns.
+"""Tables of what a running exchange knows, and the conversion of its messages to columns.
 
 Rules of this file.  Prices and quantities are decimals with as many places as the exchange has sent, never floats.  A
 field without a value, such as the price of a market order, is null.
@@ -7,13 +7,20 @@ field without a value, such as the price of a market order, is null.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from functools import reduce
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
 import pyarrow as pa
 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import TradeRow
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from matchengine.sync import ExchangeReader
+    from matchengine.venue.client.feed_batches import TradeBatch
 
 #: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 after it.
 DIGITS: Final = 38
@@ -128,3 +135,38 @@ def decimals(texts: Sequence[str | None]) -> pa.Array:
 
 def _sides(sides: Iterable[pb.Side]) -> pa.Array:
     return pa.array([_SIDES[side] for side in sides], pa.string())
+
+
+def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:
+    """The trades of an instrument until now, the oldest first.
+
+    They begin after the sequence in ``after``, as far as the nodes remember.  ``matchengine archive`` keeps all.
+    """
+    now = reader.depth(symbol, 1).sequence
+    tables = [trade_table([])]
+    with closing(cast("Generator[TradeBatch]", reader.trade_batches(symbol, after=after))) as responses:
+        while after < now:
+            response = next(responses)
+            tables.append(trade_table(response.trades))
+            # With more, the sequence is the one before; trades of other commands may have the same.
+            after = response.sequence
+    return joined(tables)
+
+
+def executions(reader: ExchangeReader, *, all_reports: bool = False) -> pa.Table:
+    """What the reader's account has traded, the oldest first, as far as the nodes remember.
+
+    With ``all_reports`` there is a row for each report about the account's orders.
+    """
+    tables, first, more = [report_table([])], 1, True
+    while more:
+        page = reader.executions(first=first, limit=10_000, all_reports=all_reports)
+        tables.append(report_table(page.reports))
+        first, more = page.next, page.more
+    return joined(tables)
+
+
+def book(reader: ExchangeReader, symbol: str, levels: int = 0) -> pa.Table:
+    """The book now, best prices first, the bids before the asks; ``levels`` as in ``ExchangeReader.depth``."""
+    depth = reader.depth(symbol, levels)
+    return level_table(depth.bids, depth.asks)

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from matchengine.replication.client import targets
+from matchengine.replication.client import leader_finder
 from matchengine.replication.client.leader_finder import parse_addresses
 
 
@@ -24,7 +24,7 @@ def test_lists_of_addresses(target):
     ],
 )
 def test_literal_addresses(target, expected):
-    assert targets.channel_target(target) == expected
+    assert leader_finder.channel_target(target) == expected
 
 
 @pytest.fixture
@@ -42,8 +42,8 @@ def names(monkeypatch):
 
 
 def test_one_family_must_reach_all(names):
-    assert targets.channel_target("both.test:1") == "ipv4:10.0.0.5:1"
-    assert targets.channel_target("both.test:1,six.test:2") == "ipv6:[::5]:1,[::6]:2"
+    assert leader_finder.channel_target("both.test:1") == "ipv4:10.0.0.5:1"
+    assert leader_finder.channel_target("both.test:1,six.test:2") == "ipv6:[::5]:1,[::6]:2"
 
 
 @pytest.mark.parametrize(
@@ -52,15 +52,15 @@ def test_one_family_must_reach_all(names):
 )
 def test_what_leads_nowhere(names, target):
     with pytest.raises(ValueError, match=r"address|cannot be resolved"):
-        targets.channel_target(target)
+        leader_finder.channel_target(target)
 
 
 def test_neither_family_reaches_all():
     with pytest.raises(ValueError, match="neither IPv4 nor IPv6"):
-        targets.channel_target("127.0.0.1:1,[::1]:2")
+        leader_finder.channel_target("127.0.0.1:1,[::1]:2")
 
 
 def test_a_service_that_leads():
-    ((key, value),) = targets.leader_options("Example")
+    ((key, value),) = leader_finder.leader_options("Example")
     assert key == "grpc.service_config"
     assert '"serviceName": "Example"' in value

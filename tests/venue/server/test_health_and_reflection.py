@@ -12,8 +12,7 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from grpc_reflection.v1alpha import reflection_pb2
 
-from matchengine.replication.server.health import LeaderHealth
-from matchengine.replication.server.reflection import add_reflection
+from matchengine.replication.server.standard_services import LeaderHealth, add_reflection
 from matchengine.service import machine_services
 
 SERVING = HealthCheckResponse.SERVING

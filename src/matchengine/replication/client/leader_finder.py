@@ -1,10 +1,16 @@
-"""Finds a node among some addresses: the leader, any that serves a read, or the first that is healthy."""
+"""Finds a node among some addresses: the leader, any that serves a read, or the first that is healthy.
+
+A plain gRPC channel reaches the leader by health checks, with :func:`channel_target` and :func:`leader_options`.  This
+works with every node that reports leadership in the health service, HashiCorp Raft's included.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import random
+import socket
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
@@ -198,3 +204,38 @@ async def _is_serving(channel: grpc.aio.Channel, service: str) -> bool:
         return False
     finally:
         watch.cancel()
+
+
+_FAMILIES: Final = ((socket.AF_INET, "ipv4"), (socket.AF_INET6, "ipv6"))
+
+
+def channel_target(target: str) -> str:
+    """The gRPC target for all of :func:`parse_addresses`, with resolved names.
+
+    Raises ValueError for a malformed address, for an unknown name, and if neither IPv4 nor IPv6 reaches all.
+    """
+    found = [_resolve(address) for address in parse_addresses(target)]
+    for family, scheme in _FAMILIES:
+        if all(family in places for places in found):
+            return f"{scheme}:{','.join(dict.fromkeys(places[family] for places in found))}"
+    raise ValueError(f"target: neither IPv4 nor IPv6 reaches every address of {target!r}")
+
+
+def leader_options(service: str) -> tuple[tuple[str, str], ...]:
+    """Options for a channel that sends requests only to nodes where ``service`` is healthy."""
+    config = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": service}}
+    return (("grpc.service_config", json.dumps(config)),)
+
+
+def _resolve(address: str) -> dict[int, str]:
+    """The first resolved address of ``host:port`` for each address family."""
+    host, _, port = address.rpartition(":")
+    try:
+        found = socket.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM)
+    except (OSError, ValueError) as error:
+        raise ValueError(f"target: {address!r} cannot be resolved: {error}") from None
+    places: dict[int, str] = {}
+    for family, _, _, _, place in found:
+        text = f"[{place[0]}]" if family == socket.AF_INET6 else str(place[0])
+        places.setdefault(int(family), f"{text}:{port}")
+    return places

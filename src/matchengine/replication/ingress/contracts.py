@@ -1,4 +1,4 @@
-"""What the edge needs from the node behind it, from a stream's transport, and from the event loop."""
+"""What the ingress needs from the node behind it, from a stream's transport, and from the event loop."""
 
 from __future__ import annotations
 

@@ -500,7 +500,7 @@ class WaitingReads:
 
 # --- warm memory ---------------------------------------------------------------------------
 # The page faults of new memory take several times as long as a copy into it.  A node's allocator keeps what is freed,
-# for the thread that has used it (see ``runtime.run_node.keep_freed_memory``).
+# for the thread that has used it (see ``keep_freed_memory``).
 
 #: Less memory than this is not worth it: its page faults take a few milliseconds.
 PIECE_BYTES: Final = 4 * 1024 * 1024

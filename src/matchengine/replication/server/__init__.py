@@ -12,10 +12,9 @@ from typing import TYPE_CHECKING, Final
 from matchengine.replication.server.admin import add_admin
 from matchengine.replication.server.checks import strict
 from matchengine.replication.server.cluster import add_cluster
-from matchengine.replication.server.health import add_health
 from matchengine.replication.server.machine import machine_group
-from matchengine.replication.server.reflection import add_reflection
 from matchengine.replication.server.sessions import add_sessions
+from matchengine.replication.server.standard_services import add_health, add_reflection
 from matchengine.wire import raft_transport_pb2
 
 if TYPE_CHECKING:

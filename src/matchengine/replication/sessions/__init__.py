@@ -34,7 +34,6 @@ from matchengine.replication.sessions.envelopes import (
     raise_levels_envelope,
 )
 from matchengine.replication.sessions.gathered import COMMAND_ROW, commands_envelope, split_answers
-from matchengine.replication.sessions.idle import IdleTracker
 from matchengine.replication.sessions.machine import SessionInfo, SessionMachine
 from matchengine.replication.sessions.table import LIMITS, SessionLimits
 
@@ -51,7 +50,6 @@ __all__ = [
     "EndReason",
     "Ending",
     "EnvelopeKind",
-    "IdleTracker",
     "LastEntry",
     "SessionAnswer",
     "SessionCommand",

@@ -12,9 +12,9 @@ from typing import Final, TypeAlias
 
 from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.chance import Chance
+from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.faults import Faults
 from matchengine.testing.simulator.host import End, Host
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.timeline import MS, SECOND, WORLD
 from matchengine.testing.simulator.world import World
 

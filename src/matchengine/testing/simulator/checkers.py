@@ -15,10 +15,9 @@ from matchengine.replication.raft.ready import SoftState, Write
 from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, Term
 from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
-from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import Host
 from matchengine.testing.simulator.invariants import COMMITTED_IN_ORDER, Claims, InvariantError, Seen, View
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 

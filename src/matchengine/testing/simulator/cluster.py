@@ -8,9 +8,8 @@ from matchengine.replication.raft.raft import bootstrap
 from matchengine.replication.raft.types import Configuration, Restored, Server, ServerId, Suffrage
 from matchengine.testing.simulator.checkers import Checkers
 from matchengine.testing.simulator.clients import SimulatedClient
-from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import Host
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.rules import RULES
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import MS

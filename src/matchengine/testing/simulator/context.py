@@ -1,21 +1,22 @@
-"""The context of a simulation: the settings that the seed has chosen, time, chance, notes and counts."""
+"""The context of a simulation: the settings that the seed has chosen, time, chance, notes, counts and traps."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection
-from typing import Final
+from collections import Counter, deque
+from collections.abc import Callable, Collection
+from enum import StrEnum
+from typing import Final, TypeAlias
 
 from matchengine import compat
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
 from matchengine.replication.ingress.command_gatherer import GATHERING, GatheringLimits
 from matchengine.replication.ingress.grouping import GroupingLimits
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.raft.types import ServerId
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replication.sessions import SessionLimits
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.invariants import InvariantError
-from matchengine.testing.simulator.moments import Moment, Traps
 from matchengine.testing.simulator.timeline import MS, SECOND, Timeline, Trace
 from matchengine.testing.simulator.workloads import Workload
 
@@ -153,3 +154,49 @@ class Context:
         """The number of the next process."""
         self._processes += 1
         return self._processes
+
+
+class Moment(StrEnum):
+    """Something that happens to one node."""
+
+    ELECTED = "a leader is elected"
+    FIRST_COMMIT = "a leader commits its first entry"
+    DEPOSED = "another leads and it does not know"
+    CHANGE_PENDING = "a change of the members is pending"
+    TRUNCATED = "a log loses entries"
+    SNAPSHOT_COMING = "a snapshot comes in"
+    SNAPSHOT_DURABLE = "a snapshot has come in"
+    RESTORING = "a snapshot is restored"
+    STARTED = "a node has started"
+    COMMANDS_WAIT = "commands wait to share an entry"
+
+
+Trap: TypeAlias = Callable[[ServerId], None]
+#: No more traps than these wait at one time for one moment.
+_MOST_WAITING: Final = 4
+
+
+class Traps:
+    """The traps that wait.  Each is sprung by one moment, the oldest trap first."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[Moment, deque[Trap]] = {}
+
+    def has_room(self, moment: Moment) -> bool:
+        """Whether there is room for another trap for this moment."""
+        return len(self._waiting.get(moment, ())) < _MOST_WAITING
+
+    def add(self, moment: Moment, trap: Trap) -> None:
+        """``trap`` hears of the next such moment for which no older one waits."""
+        self._waiting.setdefault(moment, deque()).append(trap)
+
+    def comes(self, moment: Moment, server: ServerId) -> None:
+        """Spring a trap: the moment has come at ``server``."""
+        waiting = self._waiting.get(moment)
+        if waiting:
+            trap = waiting.popleft()
+            trap(server)
+
+    def clear(self) -> None:
+        """Remove all traps."""
+        self._waiting.clear()

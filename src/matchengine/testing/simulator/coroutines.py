@@ -1,4 +1,4 @@
-"""Runs the coroutines of the edge in a simulated process, as asyncio does in a real one.
+"""Runs the coroutines of the ingress in a simulated process, as asyncio does in a real one.
 
 A coroutine that waits is woken when its result is there, and continues once the event that woke it is over.
 """

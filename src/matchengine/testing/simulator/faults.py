@@ -8,8 +8,8 @@ from typing import Final
 
 from matchengine.replication.raft.types import ServerId, Suffrage
 from matchengine.testing.simulator.chance import Chance
+from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.host import End, Host
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.world import World
 

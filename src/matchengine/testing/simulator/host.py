@@ -14,9 +14,8 @@ from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Restored, ServerId
 from matchengine.replication.storage.storage import open_storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
-from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.invariants import CLEAR_STOP
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.services import ServiceNetwork, SimulatedServices
 from matchengine.testing.simulator.simulated_disk import SimulatedDisk
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess

@@ -1,4 +1,4 @@
-"""The services of a node for clients and other nodes: the edge of a real node, on simulated calls and streams."""
+"""The services of a node for clients and other nodes: the ingress of a real node, on simulated calls and streams."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import slices
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
+from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
@@ -141,7 +141,7 @@ class _ObservedGatherer(CommandGatherer):
 
 
 class _EdgeNode:
-    """A process as the edge sees it.
+    """A process as the ingress sees it.
 
     See :class:`matchengine.replication.ingress.contracts.EdgeNode`, ``ReadSource`` there, and
     :class:`matchengine.replication.ingress.session_requests.CommandNode`.

@@ -28,10 +28,9 @@ from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.storage.contracts import SnapshotSink
 from matchengine.replication.transport import wire
-from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import Host
 from matchengine.testing.simulator.links import Links
-from matchengine.testing.simulator.moments import Moment
 from matchengine.testing.simulator.services import Reply, SimulatedServices
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from matchengine.replication.sessions import IdleTracker, LastEntry
-from matchengine.replication.sessions.idle import MAX_EXPIRED_AT_ONCE
+from matchengine.replication.ingress.session_expiry import MAX_EXPIRED_AT_ONCE, IdleTracker
+from matchengine.replication.sessions import LastEntry
 
 A, B = LastEntry(7, 20), LastEntry(2**64 - 1, 21)
 

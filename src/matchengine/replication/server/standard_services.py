@@ -1,15 +1,64 @@
-"""Reflection, so that generic tools can list and call everything that a node serves."""
+"""gRPC's standard services: health and reflection.
+
+The process is always healthy, the application's services on the leader only, so load balancers and gRPC clients with a
+health-check configuration find the leader by themselves.  Reflection lets generic tools list and call every service.
+"""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import grpc
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from grpc_health.v1 import health
+from grpc_health.v1.health_pb2 import HealthCheckResponse
+from grpc_health.v1.health_pb2_grpc import add_HealthServicer_to_server
 from grpc_reflection.v1alpha import reflection, reflection_pb2
 from grpc_reflection.v1alpha.reflection_pb2_grpc import add_ServerReflectionServicer_to_server
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
+
+#: Name under which HashiCorp Raft nodes report leadership.
+LEADER: Final = "quis.RaftLeader"
+
+
+class LeaderHealth:
+    """Keeps the health of ``names`` equal to the node's leadership."""
+
+    def __init__(self, node: RaftNode, servicer: health.aio.HealthServicer, names: Sequence[str]) -> None:
+        self._node = node
+        self._servicer = servicer
+        self._names = (LEADER, *names)
+        self._turn = asyncio.Lock()
+        self._updates: set[asyncio.Task[None]] = set()
+        node.on_leadership(self._changed)
+        self._changed(node.is_leader)
+
+    def _changed(self, _leading: bool) -> None:
+        update = asyncio.create_task(self._update())
+        self._updates.add(update)
+        update.add_done_callback(self._updates.discard)
+
+    async def _update(self) -> None:
+        # Read leadership here and not in _changed: it may have changed while earlier updates ran.
+        async with self._turn:
+            leading = self._node.is_leader
+            status = HealthCheckResponse.SERVING if leading else HealthCheckResponse.NOT_SERVING
+            for name in self._names:
+                await self._servicer.set(name, status)
+
+
+def add_health(node: RaftNode, server: grpc.aio.Server, names: Sequence[str]) -> Sequence[str]:
+    """Serve the health of this process and of ``names``."""
+    servicer = health.aio.HealthServicer()
+    add_HealthServicer_to_server(servicer, server)
+    LeaderHealth(node, servicer, names)
+    return (health.SERVICE_NAME,)
+
 
 #: The same protocol under its later name, which newer tools ask for first.
 _ALPHA: Final = "grpc.reflection.v1alpha"
