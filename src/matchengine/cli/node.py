@@ -153,7 +153,7 @@ def node(
     engine
         `matchengine`, or `hashicorp` for HashiCorp Raft, which `make engine` builds.
     feature_level
-        First feature level of a new cluster, for example `0.0` if older programs will join; by default the newest.
+        First feature level of a new cluster, for example `0.0` if older versions will join; by default the newest.
     order_entry
         host:port for binary order entry over TCP, for example 127.0.0.1:7001. Without it there is only gRPC.
     metrics

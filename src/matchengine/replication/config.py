@@ -43,7 +43,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     A node with an empty directory either founds a cluster or waits to be added to one:
 
     - ``members``, for example ``{"a": "host:port", "b": "host:port"}``, founds a cluster of all these voters.  Each of
-      them is started with the same ``members``, the same ``feature_level`` and the same version of the program.  The
+      them is started with the same ``members``, the same ``feature_level`` and the same version.  The
       setting may stay: a node whose directory has a log follows the log, so later changes of the membership hold.
     - ``bootstrap`` founds a cluster with this node as its only voter; the others are added.
 
@@ -67,9 +67,9 @@ class NodeConfig(msgspec.Struct, frozen=True):
     taken.  ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
     without commands are heard every 30 s, so a minute is the least that is useful.
     ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
-    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose program is ``engine_program`` if it is not where
+    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose binary is ``engine_program`` if it is not where
     ``make engine`` leaves it.  ``feature_level`` is where a cluster that this node founds begins, by default at this
-    program's newest; lower levels let older programs join.
+    version's newest; lower levels let older versions join.
 
     ``tls`` is a directory with the node's certificate (``docs/security.md``).  Without it there is no authentication
     and no encryption, and only ``insecure`` lets the node listen beyond the loopback interface.

@@ -47,7 +47,7 @@ from matchengine.testing.simulator.simulated_process import ProcessHost, Simulat
 
 #: At every so many indexes the full states are compared, and not just the answers.
 _COMPARED: Final = 16
-_UNSEEN: Final = frozenset((EntryType.NOOP, EntryType.BARRIER))
+_WITHOUT_EFFECT: Final = frozenset((EntryType.NOOP, EntryType.BARRIER))
 
 
 def _voters(configuration: Configuration) -> list[ServerId]:
@@ -210,7 +210,7 @@ class StateMachineSafety(Checker):
 
 def _is_same(one: Entry, other: Entry) -> bool:
     """Whether no state machine sees a difference; no-ops reach none, whatever is in them."""
-    if one.type in _UNSEEN:
+    if one.type in _WITHOUT_EFFECT:
         return one.type is other.type and one.term == other.term
     return one == other
 
@@ -280,7 +280,7 @@ class RealMajorities(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        #: The members by which each process counted when it was looked at last.
+        #: The members by which each process counted at the last check.
         self._latest: dict[SimulatedProcess, Configuration] = {}
 
     def changed(self, process: SimulatedProcess, view: View) -> None:
