@@ -1,4 +1,4 @@
-"""``matchengine cluster status`` and ``matchengine cluster upgrade``."""
+"""``matchengine cluster status``, with advice on nodes in trouble, and ``matchengine cluster upgrade``."""
 
 from __future__ import annotations
 
@@ -266,7 +266,6 @@ def _age(milliseconds: float | None) -> str:
 
 
 # --- member troubles -----------------------------------------------------------------------
-# What the status of a cluster says about nodes in trouble, in words, with what to check.
 
 #: Where ``ops/alerts.yml`` has limits as well, they are the same.
 SLOW_SYNC_US: Final = 100_000

@@ -1,4 +1,8 @@
-"""``matchengine node``: one node of an exchange."""
+"""``matchengine node``: one node of an exchange, its settings, and their reload on SIGHUP.
+
+The options of the command's function are the only schema: a key of the file is the name of an option, and so is a
+variable after its prefix.  The command line comes first, then the environment, then the file.
+"""
 
 from __future__ import annotations
 
@@ -33,10 +37,6 @@ from matchengine.venue.feeds.history import HISTORY_BATCHES
 from matchengine.venue.server import exchange_services
 
 # --- settings ------------------------------------------------------------------------------
-# Options of a command from a file and from the environment as well.
-#
-# The options of the command's function are the only schema: a key of the file is the name of an option, and so is a
-# variable after its prefix.  The command line comes first, then the environment, then the file.
 
 _FILE_OPTION: Final = "--config"
 _PAIR: Final = re.compile(r"\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})")
@@ -238,7 +238,6 @@ def node(
 
 
 # --- reload --------------------------------------------------------------------------------
-# SIGHUP: reads the settings of a running node again.
 
 
 def reload_settings(before: Mapping[str, object]) -> None:

@@ -1,4 +1,4 @@
-"""One connection for binary order entry: bytes in, actions out.
+"""One connection for binary order entry: bytes in, actions out, and a watchdog that drops it when idle or stuck.
 
 Rules of this file.  Requests are proposed as they arrive and answered strictly in their order, large answers in slices.
 Nothing more is read while too much is unanswered, and nothing more is written while the client does not read.  The
@@ -351,7 +351,6 @@ def _reports(orders: Orders, reply: SessionAnswer, size: int) -> Iterator[Report
 
 
 # --- connection watch ----------------------------------------------------------------------
-# Which connections for order entry are given up: those without a session, and those whose client does not read.
 
 #: Time without an open session, in seconds.
 MAX_IDLE_S: Final = 10.0
