@@ -77,7 +77,7 @@ def test_no_id_can_write_a_line_of_its_own(root, capsys):
     assert (first, second[:6]) == ("matchengine: n2", "  2026")
 
 
-def test_an_error_of_the_program_is_one_event(root, capsys):
+def test_an_internal_error_is_one_event(root, capsys):
     for form in ("text", "json"):
         log_to_stderr("info", form)
         try:

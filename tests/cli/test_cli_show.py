@@ -45,7 +45,7 @@ def test_a_narrow_terminal_shows_whole_numbers():
 
 
 @pytest.mark.parametrize("kind", [LiveBook, LiveQueues])
-def test_a_followed_book_tells_its_sequence(capsys, kind):
+def test_a_followed_book_reports_its_sequence(capsys, kind):
     book = kind(None, "ACME")
     book.sequence = 17
     with _shown(json=True) as show:
@@ -79,7 +79,7 @@ def test_an_order_is_shown_with_its_text(capsys):
 
 
 @pytest.mark.parametrize(("options", "told"), [([], "may be missing"), (["--json"], '"gap":true')])
-def test_a_followed_status_tells_that_phases_are_missing(monkeypatch, capsys, options, told):
+def test_a_followed_status_reports_that_phases_are_missing(monkeypatch, capsys, options, told):
     async def statuses(_reader, _symbol):
         for gap in (False, True, False):
             yield pb.InstrumentStatusResponse(gap=gap)

@@ -31,7 +31,7 @@ def test_closed_streams_change_nothing_but_what_is_seen(redirection):
     assert (done.returncode, done.stdout, done.stderr) == (2, "", "")
 
 
-def test_an_output_that_does_not_fit_the_disk_is_told_in_one_line():
+def test_an_output_that_does_not_fit_the_disk_is_reported_in_one_line():
     done = run("> /dev/full", "node", "--id", "a", "--data-dir", "d", "--print-config")
     assert (done.returncode, done.stderr) == (3, "matchengine: [Errno 28] No space left on device\n")
 

@@ -146,7 +146,7 @@ def test_a_call_that_fails_once_neither_loses_nor_doubles_a_row():
     assert step > 40
 
 
-def test_a_gap_is_told_and_begins_a_new_file():
+def test_a_gap_is_reported_and_begins_a_new_file():
     fs, told, feed = SimulatedFileSystem(), [], RecordedFeed()
     feed.known_from = 25
     archive(fs, feed, 1000, told.append)

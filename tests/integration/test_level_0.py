@@ -13,7 +13,7 @@ from matchengine.replication.sessions import SessionStatus, decode_answer
 pytestmark = pytest.mark.integration
 
 
-def test_every_entry_has_the_answer_of_the_older_program_and_either_restores_the_others_snapshot(old_program):
+def test_every_entry_has_the_answer_of_the_older_version_and_either_restores_the_others_snapshot(old_program):
     entries = Writer(1).write(6_000)
     head, tail = entries[:3_000], entries[3_000:]
     ours, theirs = play(Request(LIMITS, b"", head)), old(old_program, Request(LIMITS, b"", head))

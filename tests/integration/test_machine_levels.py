@@ -61,7 +61,7 @@ def _reasons(answers):
         (6, Reason.AMOUNT_OUT_OF_LIMITS, set()),
     ],
 )
-def test_every_order_has_the_answer_of_the_older_program(request, level, present, later):
+def test_every_order_has_the_answer_of_the_older_version(request, level, present, later):
     program = request.getfixturevalue(f"machine_level_{level}_program")
     limits, entries = OrderWriter.limits, OrderWriter(1, level).write(3_000)
     head, tail = entries[:1_500], entries[1_500:]

@@ -22,7 +22,7 @@ def manager(tmp_path, monkeypatch):
         yield listening
 
 
-def test_a_node_tells_its_manager_and_reloads(tmp_path, start_node, manager):
+def test_a_node_notifies_its_manager_and_reloads(tmp_path, start_node, manager):
     settings = tmp_path / "node.toml"
     settings.write_text('log_level = "warning"\n')
     node = start_node("nodeA", "--bootstrap", "--config", settings)

@@ -458,7 +458,7 @@ async def shut_out(cluster, old_program, before):
         ("machine_level_6_program", Levels(3, 6), "leader first"),
     ],
 )
-def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_program(tmp_path, request, older, before, order):
+def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, request, older, before, order):
     old_program = request.getfixturevalue(older)
 
     async def scenario():

@@ -30,7 +30,7 @@ def book(
     symbol
         The instrument.
     levels
-        Maximum number of levels per side; 0 means all, up to 1,000.
+        Maximum number of price levels per side; 0 means all, up to 1,000.
 
     """
 

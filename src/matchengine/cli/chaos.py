@@ -59,7 +59,7 @@ def chaos(
     rate
         Calls per second of all clients together.
     engine
-        Engine of the nodes: matchengine, hashicorp, or both, separated by commas, to alternate between them.
+        Raft backend of the nodes: matchengine, hashicorp, or both, separated by commas, to alternate between them.
     faults
         Kinds of faults, separated by commas: processes, network, operator, clients.  With `network,clients` no
         node is restarted, so the run also checks that memory, descriptors and threads do not keep growing.
@@ -76,8 +76,8 @@ def chaos(
         if not low <= value <= high:
             complain(f"--{name} {value:g} is not from {low:g} to {high:g}")
             return Exit.USAGE
-    engines = backends_named(engine.split(","))
-    if any(each.name is BackendName.HASHICORP for each in engines):
+    backends = backends_named(engine.split(","))
+    if any(each.name is BackendName.HASHICORP for each in backends):
         require_engine(ClusterEngine.HASHICORP)
     try:
         lanes = lanes_named(faults.split(","))
@@ -85,7 +85,7 @@ def chaos(
         complain(f"--{error}")
         return Exit.USAGE
     seed = seed or secrets.randbelow(2**31) + 1
-    options = Options(minutes, seed, nodes, clients, rate, engines, work_dir, history, lanes)
+    options = Options(minutes, seed, nodes, clients, rate, backends, work_dir, history, lanes)
     if inside:
         stop_at_eof()
         return run_and_print(options, json=json)

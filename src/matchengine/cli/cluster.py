@@ -114,12 +114,12 @@ def upgrade(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Raise the cluster's feature level, once every member runs a program that can execute it.
+    """Raise the cluster's feature level, once every member runs a version that can execute it.
 
     Example: `matchengine cluster upgrade --addresses 127.0.0.1:50051,127.0.0.1:50052`
 
-    The level cannot be lowered again: programs that are too old for it stop, and do not start in this cluster any more.
-    Exit code 1: a member is too old or does not answer, and nothing was changed.  3: no leader was found.
+    The feature level cannot be lowered again: versions that are too old for it stop, and do not start in this cluster
+    any more.  Exit code 1: a member is too old or does not answer, and nothing was changed.  3: no leader was found.
 
     Parameters
     ----------

@@ -43,7 +43,7 @@ def demo(
     work_dir
         Directory for the nodes' temporary data; must be on a disk.
     engine
-        Engine of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
+        Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     web
         host:port for the page. The market is open until Ctrl-C; only `seed` and `work_dir` count.
 

@@ -56,9 +56,9 @@ def watch(
     symbol
         The instrument.
     by_order
-        Show each order instead of the levels. Those that trade first are in the middle.
+        Show each order instead of the price levels. Those that trade first are in the middle.
     levels
-        Number of levels per side; with `--by-order`, of orders.
+        Number of price levels per side; with `--by-order`, of orders.
 
     """
 
@@ -74,7 +74,7 @@ def watch(
 
 @contextlib.contextmanager
 def _shown(*, json: bool) -> Iterator[Callable[[LiveBook | LiveQueues, int], None]]:
-    """A function that shows the best levels or orders of a book, on a terminal in place of those before."""
+    """A function that shows the best price levels or orders of a book, on a terminal in place of those before."""
     out = console()
     if json:
         yield lambda book, count: print(to_json(_message(book, count)), flush=True)
@@ -235,7 +235,7 @@ def executions(
     Example: `matchengine executions --account 1`
 
     Each line begins with the number of the report among those of the account. Nodes keep the latest reports; if some
-    are missing, the command says so. With `--json`, each line is a page, whose `known_from` tells the same.
+    are missing, the command says so. With `--json`, each line is a page, whose `known_from` says the same.
 
     Parameters
     ----------

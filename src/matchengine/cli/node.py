@@ -149,9 +149,9 @@ def node(
     bootstrap
         Found a new cluster with this node as its only member. Add the others with `matchengine member add`.
     profile
-        Timeouts: `fast`, or `hashicorp` for clusters shared with HashiCorp Raft. The default depends on the engine.
+        Timeouts: `fast`, or `hashicorp` for clusters shared with HashiCorp Raft. The default depends on `--engine`.
     engine
-        `matchengine`, or `hashicorp` for HashiCorp Raft, which `make engine` builds.
+        The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft, which `make engine` builds.
     feature_level
         First feature level of a new cluster, for example `0.0` if older versions will join; by default the newest.
     order_entry

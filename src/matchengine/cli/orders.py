@@ -188,7 +188,7 @@ def cancel(
 
     Example: `matchengine cancel 17`
 
-    Exit code 1 if the order is not open; the command then tells how it has ended.
+    Exit code 1 if the order is not open; the command then reports how it has ended.
 
     Parameters
     ----------

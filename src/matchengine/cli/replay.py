@@ -67,7 +67,7 @@ def replay(
     window
         Maximum number of batches in flight.
     engine
-        Engine of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
+        Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     ignore_column
         Leave out this column of the orders, without a refusal or a warning. The option may be repeated.
 

@@ -1,7 +1,7 @@
 """Open the files that users write or download, in whichever encoding and compression they were saved.
 
-Rules of this file.  The content tells the form of a file, never its name.  Every failure is a ValueError; the functions
-that take a path begin its text with that path.
+Rules of this file.  The content decides the form of a file, never its name.  Every failure is a ValueError; the
+functions that take a path begin its text with that path.
 """
 
 from __future__ import annotations

@@ -988,7 +988,7 @@ class FeedsServicer:
     """
 
     def Book(self, request, context):
-        """The book by price: first all levels, then the levels that have changed. A slow client gets fewer and larger
+        """The book by price: first all price levels, then those that have changed. A slow client gets fewer and larger
         changes.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

@@ -176,7 +176,7 @@ def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
 
 
 @pytest.mark.long
-def test_the_command_tells_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
+def test_the_command_reports_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (address,) = free_addresses(1)
 

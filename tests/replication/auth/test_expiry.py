@@ -85,7 +85,7 @@ def test_the_end_is_read_from_a_certificate_with_a_year_of_two_or_four_digits(au
     assert expiry.end_in_pem((directory / CERTIFICATE).read_bytes()) == read_credentials(directory).ends_at
 
 
-def test_the_owner_is_told_four_weeks_ahead_and_once_a_day(authority, go_to_day, caplog):
+def test_the_owner_is_warned_four_weeks_ahead_and_once_a_day(authority, go_to_day, caplog):
     tls = TlsDirectory(authority.directory / "tom")
     told = []
     for day in (71, 73, 73, 101, 373):

@@ -120,7 +120,7 @@ def test_a_later_start_raises_nothing_and_a_founder_can_be_held_lower(play, engi
     play(scenario, engine)
 
 
-def test_levels_rise_when_every_member_can_and_then_no_older_program_joins(play, engine):
+def test_levels_rise_when_every_member_can_and_then_no_older_version_joins(play, engine):
     async def scenario(nodes):
         leader = await nodes.led("a", machine=program(), feature_level=Levels())
         old = await nodes.join(leader, "b", ChangeKind.ADD_NONVOTER, machine=program(2))
@@ -138,7 +138,7 @@ def test_levels_rise_when_every_member_can_and_then_no_older_program_joins(play,
 
 
 @pytest.mark.parametrize("what", ["entry", "snapshot"])
-def test_a_program_that_is_too_old_stops_at_the_entry_or_the_snapshot_and_at_every_start(play, engine, what):
+def test_a_version_that_is_too_old_stops_at_the_entry_or_the_snapshot_and_at_every_start(play, engine, what):
     """It was down when it was added, so the leader could not ask it."""
 
     async def scenario(nodes):

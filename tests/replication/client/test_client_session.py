@@ -475,7 +475,7 @@ def test_an_idle_session_is_kept_alive(memory_cluster, monkeypatch):
     run(scenario)
 
 
-def test_a_read_in_vain_tells_what_the_nodes_that_run_said():
+def test_a_read_in_vain_reports_what_the_nodes_that_run_said():
     async def leaderless(channel):
         if channel == "127.0.0.1:1":
             raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata(), "refused")

@@ -163,7 +163,7 @@ def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.Monke
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_each_of_many_streams_asks_every_node_before_it_tells_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that has started again has forgotten the past; streams of the same reader must not share their turns."""
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
 

@@ -72,7 +72,7 @@ def test_a_node_votes_when_it_has_caught_up():
     assert len(cluster.answers["b:1"]) == 1  # it was asked until it had the last entry
 
 
-def test_progress_is_told(monkeypatch):
+def test_progress_is_reported(monkeypatch):
     monkeypatch.setattr(joining, "_PROGRESS_EVERY_S", 0)
     cluster = Cluster(b=[following(0), following(0), following(8), following(9)])
     assert join(cluster) == ["b has executed 0 of 9 entries", "b has executed 8 of 9 entries"]

@@ -58,7 +58,7 @@ def test_a_command_too_large_for_an_entry_costs_nothing(play):
     play(scenario)
 
 
-def test_a_query_that_fails_is_told_at_once(play, caplog):
+def test_a_query_that_fails_is_reported_at_once(play, caplog):
     async def scenario(cluster):
         async with cluster.make("a", Echo()) as node, node.client(timeout_s=600) as client:
             with pytest.raises(RefusedError, match="Echo raised KeyError: b'gone'"):

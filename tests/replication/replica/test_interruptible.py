@@ -323,7 +323,7 @@ def test_a_snapshot_that_is_due_half_way_waits_too():
     assert [m.index for m in room.taken] == [2] and [b"".join(room.snapshots.open(m)) for m in room.taken] == [b"axxx"]
 
 
-def test_a_snapshot_that_is_due_is_told_once_until_it_is_taken():
+def test_a_snapshot_that_is_due_is_reported_once_until_it_is_taken():
     due = []
     room = Room(on_due=lambda: due.append(room.room.applied), entries=2)
     for index in range(1, 5):
@@ -406,7 +406,7 @@ def test_a_stop_drops_the_half_of_a_command():
 
 
 @pytest.mark.parametrize("commands", [(b"!",), (b"2x", b"!")])
-def test_an_error_of_the_machine_is_told(commands):
+def test_an_error_of_the_machine_is_reported(commands):
     room = Room()
     room.put(1, *commands)
     room.turns()

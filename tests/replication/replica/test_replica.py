@@ -56,7 +56,7 @@ def test_acknowledged_commands_survive_the_leader():
     world.run_until(lambda: old.machine.commands == new.machine.commands)
 
 
-def test_a_deposed_leader_tells_that_the_outcome_is_unknown():
+def test_a_deposed_leader_reports_that_the_outcome_is_unknown():
     world = World()
     old = world.leader()
     world.isolate(old.id)
@@ -357,7 +357,7 @@ def test_idle_nodes_send_no_entries():
     assert all(isinstance(r, AppendEntries) and not r.entries for _, _, r in world.sent)
 
 
-def test_a_long_look_at_the_machine_holds_entries_back_but_no_heartbeats():
+def test_a_long_query_of_the_machine_holds_entries_back_but_no_heartbeats():
     world = World()
     leader = world.leader()
     world.settle(world.apply(leader, b"before"))
@@ -372,7 +372,7 @@ def test_a_long_look_at_the_machine_holds_entries_back_but_no_heartbeats():
     assert seen.outcome == (3, [b"before"]) and leader.machine.commands == [b"before", b"later"]
 
 
-def test_a_look_at_the_machine_ends_with_the_node_or_with_its_own_error():
+def test_a_query_of_the_machine_ends_with_the_node_or_with_its_own_error():
     world = World()
     leader = world.leader()
 

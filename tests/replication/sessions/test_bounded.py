@@ -426,7 +426,7 @@ def test_a_full_session_is_refused_unless_the_request_acknowledges_enough():
     assert log.machine.refusal(session, 2, 0) is S.OK, "a retry gets its answer"
 
 
-def test_a_full_session_is_refused_without_a_look_at_its_answers(monkeypatch):
+def test_a_full_session_is_refused_without_reading_its_answers(monkeypatch):
     log = BoundedLog(SessionLimits(answers_per_session=2))
     session = log.open()
     for sequence, acknowledged in ((1, 0), (2, 0), (3, 1)):

@@ -112,7 +112,7 @@ GOLDEN = {
 
 
 @pytest.mark.parametrize(("seed", "digest"), GOLDEN.items())
-def test_answers_and_snapshots_are_those_of_programs_before_levels(seed, digest):
+def test_answers_and_snapshots_are_those_of_versions_before_levels(seed, digest):
     assert digest_of(seed) == digest
 
 

@@ -51,7 +51,7 @@ def test_a_cluster_begins_at_level_0_and_tells_the_machine_so():
     assert machine.levels == Levels(0, 0)
 
 
-def test_a_raised_level_is_told_to_the_machine_from_that_entry_on():
+def test_a_raised_level_is_reported_to_the_machine_from_that_entry_on():
     machine = SessionMachine(LevelReader())
     session = put(machine, 1, open_envelope()).value
     answer = put(machine, 2, raise_levels_envelope(Levels(0, 2)))
@@ -67,7 +67,7 @@ def test_levels_never_fall():
 
 
 @pytest.mark.parametrize("asked", [Levels(NEWEST_LIBRARY_LEVEL + 1, 0), Levels(0, 4), Levels(0, MAX_LEVEL)])
-def test_a_program_that_is_too_old_for_a_level_stops_and_names_both(asked):
+def test_a_version_that_is_too_old_for_a_level_stops_and_names_both(asked):
     machine = SessionMachine(LevelReader())
     with pytest.raises(NewerVersionError, match=rf"entry 1: .*level is {asked}, .* up to {NEWEST_LIBRARY_LEVEL}\.3"):
         put(machine, 1, raise_levels_envelope(asked))
@@ -91,7 +91,7 @@ def test_a_snapshot_holds_the_levels():
     assert b"".join(restored.snapshot()) == b"".join(machine.snapshot())
 
 
-def test_a_program_that_is_too_old_for_a_snapshot_refuses_it_and_names_both():
+def test_a_version_that_is_too_old_for_a_snapshot_refuses_it_and_names_both():
     class Older(LevelReader):
         newest_level = 1
 
@@ -101,11 +101,11 @@ def test_a_program_that_is_too_old_for_a_snapshot_refuses_it_and_names_both():
         SessionMachine(Older()).restore(machine.snapshot())
 
 
-def test_at_level_0_a_snapshot_has_the_form_of_older_programs():
+def test_at_level_0_a_snapshot_has_the_form_of_older_versions():
     assert b"".join(SessionMachine(LevelReader()).snapshot()).startswith(b"MESS\x01")
 
 
-def test_a_program_from_before_levels_stops_at_a_raised_level():
+def test_a_version_from_before_levels_stops_at_a_raised_level():
     """It knows envelopes of version 1 only, and stops at any newer one."""
     assert raise_levels_envelope(Levels(1, 0))[0] == 2
 

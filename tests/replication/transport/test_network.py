@@ -414,7 +414,7 @@ async def test_refused_snapshot_is_read_to_its_end(world):
         assert await w.send(await w.serve(refuse), offer(10_000_000)) == InstallSnapshotResponse(9, False)
 
 
-async def test_sender_that_breaks_off_is_told_to_the_core_and_leaves_nothing(world):
+async def test_sender_that_breaks_off_is_reported_to_the_core_and_leaves_nothing(world):
     errors = asyncio.Queue()
     aborted = asyncio.Event()
     has_begun = threading.Event()

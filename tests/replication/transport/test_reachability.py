@@ -35,7 +35,7 @@ def peer(watch, caplog):
     return Reachability("n2", "10.0.0.2:50051", 0.3, watch)
 
 
-def test_a_call_that_fails_now_and_then_is_not_told(peer, watch, caplog):
+def test_a_call_that_fails_now_and_then_is_not_reported(peer, watch, caplog):
     for _ in range(10):
         peer.failed("deadline exceeded")
         watch.now += 1.0
@@ -43,21 +43,21 @@ def test_a_call_that_fails_now_and_then_is_not_told(peer, watch, caplog):
     assert caplog.messages == []
 
 
-def test_silence_is_told_once_with_its_reason(peer, watch, caplog):
+def test_silence_is_reported_once_with_its_reason(peer, watch, caplog):
     for _ in range(5):
         peer.failed("connection refused")
         watch.now += 0.2
     assert caplog.messages == ["peer n2 at 10.0.0.2:50051 has not answered for 0.4 s: connection refused"]
 
 
-def test_silence_that_lasts_is_told_again_every_minute(peer, watch, caplog):
+def test_silence_that_lasts_is_reported_again_every_minute(peer, watch, caplog):
     for _ in range(125):
         peer.failed("connection refused")
         watch.now += 1.0
     assert [message.split(" for ")[1][:6] for message in caplog.messages] == ["1.0 s:", "61.0 s", "121.0 "]
 
 
-def test_the_end_of_a_silence_is_told(peer, watch, caplog):
+def test_the_end_of_a_silence_is_reported(peer, watch, caplog):
     peer.failed("")
     watch.now += 1.0
     peer.failed("")
@@ -67,13 +67,13 @@ def test_the_end_of_a_silence_is_told(peer, watch, caplog):
     assert caplog.messages[1:] == ["peer n2 at 10.0.0.2:50051 answers again after 12.5 s"]
 
 
-def test_a_silence_that_was_not_told_has_no_end_in_the_log(peer, watch, caplog):
+def test_a_silence_that_was_not_reported_has_no_end_in_the_log(peer, watch, caplog):
     peer.failed("")
     peer.answered()
     assert caplog.messages == []
 
 
-async def test_a_heartbeat_to_a_server_that_is_gone_is_told(world, caplog):
+async def test_a_heartbeat_to_a_server_that_is_gone_is_reported(world, caplog):
     caplog.set_level(logging.INFO)
     async with world(AT_ONCE) as net:
         gone = await net.serve(lambda call, request: None)

@@ -147,7 +147,7 @@ def test_traders_that_are_interrupted_leave_no_orders(monkeypatch):
     assert engine.depth(1, 10) == ([], [])
 
 
-def test_amounts_of_small_lots_have_no_exponent():
+def test_notionals_of_small_lots_have_no_exponent():
     instrument = pb.Instrument(instrument=1, symbol="BTC", tick_size="0.00000001", lot_size="0.00000001")
     result = market._result(Agents(SETTINGS, 1, 5), instrument, 1, 1)
     assert (result.volume, result.first) == ("0.00000000", "0.00000005")

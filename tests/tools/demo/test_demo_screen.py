@@ -28,7 +28,7 @@ def test_the_picture_fits_the_smallest_usual_terminal():
     assert "down" in text
 
 
-def test_without_a_terminal_there_is_a_line_a_second_and_one_for_news(capsys):
+def test_without_a_terminal_there_is_a_line_a_second_and_one_for_each_event(capsys):
     with Lines() as screen:
         for elapsed_s, story in ((0.0, ""), (0.2, ""), (0.4, "killed"), (0.6, "killed"), (1.5, "killed")):
             screen.show(picture(elapsed_s, story))

@@ -46,7 +46,7 @@ def test_fills_have_the_ids_and_units_of_the_file(replay, tmp_path):
     ]
 
 
-def test_rejections_are_told(replay):
+def test_rejections_are_reported(replay):
     code, printed = replay(ORDERS.replace("symbol", "desk"), "--ignore-column", "desk")
     assert code == 0
     assert "rejected commands: 1 UNKNOWN_ORDER, 1 PRICE_NEGATIVE" in printed

@@ -6,7 +6,7 @@ from typing import Protocol
 
 
 class ClientConnection(Protocol):
-    """Carries messages to the client, and tells how many it has read."""
+    """Carries messages to the client, and reports how many it has read."""
 
     @property
     def is_open(self) -> bool:

@@ -42,7 +42,7 @@ class Message(msgspec.Struct, eq=False, gc=False):
     """A message with the ``values`` of the fields between its type and its checksum, by their tags.
 
     ``fields`` has all of them in their order, and is needed if a tag occurs several times: ``values`` has the last
-    one then.  ``numbering`` tells how often the numbers of the session had begun again before.  With ``is_known``, the
+    one then.  ``numbering`` says how often the numbers of the session had begun again before.  With ``is_known``, the
     message was processed before, and only its answer may be lost.
     """
 

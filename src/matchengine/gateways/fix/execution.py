@@ -127,7 +127,7 @@ class MessageExecutor:
             return reports.mass_canceled(message, 0, reason)
         name = message.get(11 if message.type == "D" else 41)
         order = feed.orders.find(name) if is_caught_up else None
-        # The tracker has no earlier names and no old orders.  A node would also tell of what later requests have done.
+        # The tracker has no earlier names and no old orders.  A node would also report what later requests have done.
         if order is None and (not is_caught_up or (message.type != "D" and not feed.pending.naming(name))):
             order = self._as_reported(await self._order(name), is_caught_up=is_caught_up)
         if message.type != "D":

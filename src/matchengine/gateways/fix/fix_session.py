@@ -121,7 +121,7 @@ class FixSession:
         self.last_kept = 0
         #: The last message that was kept and is not any more; if it was not read, it cannot be sent again.
         self.forgotten = 0
-        #: The other side has asked for such a message.  The application resets this, and tells it in new messages.
+        #: The other side has asked for such a message.  The application resets this, and reports it in new messages.
         self.lacks_some = False
         self.is_connected = False
         #: When the other side sent its last Logon that began a connection, by its own clock.

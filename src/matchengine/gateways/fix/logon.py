@@ -1,4 +1,4 @@
-"""Why a Logon is refused before it touches a session, and the Logout that tells its sender.
+"""Why a Logon is refused before it touches a session, and the Logout that says so.
 
 Rules of this file.  No text repeats a password, or says whether it was the name or the password that was wrong.
 """

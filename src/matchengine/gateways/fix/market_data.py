@@ -44,7 +44,7 @@ _UNSUPPORTED_TYPE: Final = 8
 _MOST_STREAMS: Final = 200
 #: For so many of them counts a book by order, because the gateway keeps all of its orders.
 _BY_ORDER_STREAMS: Final = 20
-#: Levels or orders of a side.
+#: Price levels or orders of a side.
 _MOST_LEVELS: Final = 1_000
 
 #: The type of a request, and the id that the client has given it.

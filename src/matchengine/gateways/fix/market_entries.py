@@ -42,7 +42,7 @@ UNKNOWN_STATUS: Final = 20
 
 
 class EntryName(NamedTuple):
-    """By what a client finds an entry: a figure by its type, a level also by its price, an order by its id."""
+    """By what a client finds an entry: a figure by its type, a price level also by its price, an order by its id."""
 
     kind: str
     price: str = ""
@@ -54,7 +54,7 @@ MarketEntries: TypeAlias = dict[EntryName, Body]
 
 
 def book_of(bids: Iterable[pb.Level], asks: Iterable[pb.Level], types: Collection[str]) -> MarketEntries:
-    """The levels of the sides that a client wants to know, best price first."""
+    """The price levels of the sides that a client wants to know, best price first."""
     return {
         EntryName(kind, level.price): [(271, level.quantity), (346, level.orders)]
         for kind, levels in ((BID, bids), (OFFER, asks))

@@ -22,7 +22,7 @@ from matchengine.v1 import exchange_pb2 as pb
 #: Fields of a protobuf message by their names.  To make it of these is quicker than to set them one by one.
 _Fields: TypeAlias = dict[str, Any]
 
-#: Side (54).  The exchange does not tell a short sale from another one.
+#: Side (54).  The exchange does not distinguish a short sale from another one.
 SIDES: Final = {"1": pb.SIDE_BUY, "2": pb.SIDE_SELL, "5": pb.SIDE_SELL, "6": pb.SIDE_SELL}
 #: OrdType (40).
 _ORD_TYPES: Final = {

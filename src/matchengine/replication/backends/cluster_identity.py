@@ -1,4 +1,4 @@
-"""The identity of a cluster: a random number that tells it from all others, and from its own restored backups."""
+"""The identity of a cluster: a random number that no other cluster has, not even one restored from its backup."""
 
 from __future__ import annotations
 

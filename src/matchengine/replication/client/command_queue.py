@@ -244,7 +244,7 @@ class Suspicion(Enum):
 
 
 class ProgressTimeout:
-    """Tells a slow node from a dead one, by the progress of its stream every ``interval_s``."""
+    """Distinguishes a slow node from a dead one, by the progress of its stream every ``interval_s``."""
 
     def __init__(self, interval_s: float, progress: int) -> None:
         self._interval_s = interval_s

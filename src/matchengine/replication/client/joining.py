@@ -121,7 +121,7 @@ class Joining:
         raise MatchEngineError(f"the cluster has had no leader for {TIMEOUT_S:.0f} s")
 
     async def _has_node(self, leader: str) -> bool:
-        """Whether the new node is one of this leader's members, which tells it from the leader of another cluster."""
+        """Whether the new node is one of this leader's members, which the leader of another cluster would deny."""
         try:
             servers = (await self._admin.configuration(leader)).servers
         except grpc.aio.AioRpcError:

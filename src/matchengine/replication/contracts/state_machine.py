@@ -95,7 +95,7 @@ def finish(execution: Execution) -> tuple[bytes, ...]:
 
 @runtime_checkable
 class Expanding(Protocol):
-    """An interruptible machine whose entries may be compressed, so that their size does not tell their work."""
+    """An interruptible machine whose entries may be compressed, so that their size does not show their work."""
 
     def expanded_size(self, entry: Entry) -> int:
         """The bytes of the command in a compressed entry; 0 for any other entry."""

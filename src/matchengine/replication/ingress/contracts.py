@@ -80,7 +80,7 @@ class ReadSource(Protocol):
         ...
 
 
-class EdgeNode(Protocol):
+class IngressNode(Protocol):
     """The node that sessions are served from."""
 
     @property

@@ -19,7 +19,7 @@ from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.backend import Done, Outcome
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
 from matchengine.replication.ingress.command_gatherer import CommandGatherer
-from matchengine.replication.ingress.contracts import EdgeNode, PendingOutcome
+from matchengine.replication.ingress.contracts import IngressNode, PendingOutcome
 from matchengine.replication.sessions import (
     SESSION_OK,
     SessionAnswer,
@@ -49,7 +49,7 @@ class NumberedRequest(Protocol):
 class SessionRequests:
     """The sessions in ``machine``, as clients reach them through ``node``."""
 
-    def __init__(self, node: EdgeNode, machine: SessionMachine) -> None:
+    def __init__(self, node: IngressNode, machine: SessionMachine) -> None:
         self._node = node
         self._machine = machine
 

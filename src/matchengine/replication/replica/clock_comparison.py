@@ -50,8 +50,8 @@ def compare_clocks(
 ) -> Comparison | None:
     """The cluster's time is the median of the voters' clocks; None unless a majority of the voters has answered.
 
-    ``answers`` has None for a voter that cannot tell its time.  ``log_base_ns`` is the greatest stamp in the log, less
-    the steady clock.
+    ``answers`` has None for a voter that cannot report its time.  ``log_base_ns`` is the greatest stamp in the log,
+    less the steady clock.
     """
     # A leader reaches a majority, so this costs no availability; and a node that was alone has not been confirmed.
     if not is_quorum({own_id, *answers}, voters):

@@ -155,7 +155,7 @@ class SimulatedClient:
         else:
             self._session.driver.add(ticket.command, ticket)
 
-    # --- what the session tells ------------------------------------------------------------
+    # --- callbacks of the session ----------------------------------------------------------
 
     def take(self, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
         """A command has its answer."""

@@ -140,10 +140,10 @@ class _ObservedGatherer(CommandGatherer):
         self._process.replica.propose(data, done)
 
 
-class _EdgeNode:
+class _IngressNode:
     """A process as the ingress sees it.
 
-    See :class:`matchengine.replication.ingress.contracts.EdgeNode`, ``ReadSource`` there, and
+    See :class:`matchengine.replication.ingress.contracts.IngressNode`, ``ReadSource`` there, and
     :class:`matchengine.replication.ingress.session_requests.CommandNode`.
     """
 
@@ -248,7 +248,7 @@ class SimulatedServices:
 
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:
         self.process = process
-        self._node = _EdgeNode(process, network)
+        self._node = _IngressNode(process, network)
         self._requests = SessionRequests(self._node, process.sessions)
         self.commands = _SimulatedCommands(self._requests)
         self.order_entry = SimulatedOrderEntry(process, self._node, self._requests)

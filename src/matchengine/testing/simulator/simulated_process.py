@@ -328,7 +328,7 @@ class SimulatedProcess:
         self.observer.ticked(self)
 
     def _storage_failed(self, error: StorageError) -> None:
-        """Tell the replica of the failure after the current event, as the real adapter does."""
+        """Notify the replica of the failure after the current event, as the real adapter does."""
         self.context.timeline.after(0, self.enter, self.replica.stop, error)
 
     # --- contracts -------------------------------------------------------------------------

@@ -62,7 +62,7 @@ class Witness(Generic[P]):
 
 
 class _Witnessed:
-    """An execution that tells the whole answer."""
+    """An execution that reports the whole answer."""
 
     def __init__(self, execution: Execution, applied: Callable[[bytes], None]) -> None:
         self._execution = execution

@@ -39,7 +39,7 @@ class Place:
     """Runs one node at a time.  If ``is_expected_up`` and the process has ended, the node ended by itself."""
 
     def __init__(
-        self, number: int, host: NetworkHost, engine: BackendChoice, directory: Path, certificates: Certificates
+        self, number: int, host: NetworkHost, backend: BackendChoice, directory: Path, certificates: Certificates
     ) -> None:
         self.name = f"n{number}"
         self.host = host
@@ -48,7 +48,7 @@ class Place:
         self.is_busy = False
         self.process: ChildProcess | None = None
         self.disk = SmallDisk(directory, self.name)
-        self._backend = engine
+        self._backend = backend
         self._directory = directory
         self._certificates = certificates
         self._lives = 0
@@ -190,9 +190,9 @@ async def occupied(place: Place) -> AsyncIterator[None]:
 class BackendChoice:
     """Starts nodes on one backend; without ``profile``, with the backend's default."""
 
-    def __init__(self, engine: BackendName, profile: str = "") -> None:
-        self.name = engine
-        self._backend = engine
+    def __init__(self, backend: BackendName, profile: str = "") -> None:
+        self.name = backend
+        self._backend = backend
         self._profile = profile
 
     def command(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:

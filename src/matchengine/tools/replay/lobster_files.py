@@ -26,7 +26,7 @@ MAX_LEVELS: Final = 1000
 #: Above the ids of all exchanges; higher ids are free for orders that a translation adds.
 MAX_ORDER_ID: Final = 2**62
 
-#: (rank, quantity) of each visible level, the best first.  The rank is the price, negated for bids.
+#: (rank, quantity) of each visible price level, the best first.  The rank is the price, negated for bids.
 BookLevels: TypeAlias = list[tuple[int, int]]
 
 
@@ -106,7 +106,7 @@ class LobsterBooks:
         self.levels = max(1, math.ceil(sum(map(bool, table.first)) / 4))
         if self.levels > MAX_LEVELS:
             raise InputError(f"{path}: {self.levels} levels are above the limit of {MAX_LEVELS}")
-        # An unused level has the size 0, and a price that may be negative.
+        # An unused price level has the size 0, and a price that may be negative.
         cells = {"price": table.integer(-MAX_INT64, MAX_INT64), "size": table.integer(0, _MAX_SIZE)}
         self._columns = {
             f"{side} {name} {level}": parse

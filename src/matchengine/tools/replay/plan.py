@@ -28,7 +28,7 @@ class Piece(msgspec.Struct, frozen=True, gc=False):
 class Stretch(msgspec.Struct, frozen=True):
     """Batches that may be in flight together.
 
-    ``kill``: the leader is killed during the stretch.  ``handover``: leadership moves to a node on the other engine
+    ``kill``: the leader is killed during the stretch.  ``handover``: leadership moves to a node on the other backend
     before it. ``book``: the book is compared after it, when all of its messages are answered and no later one has been
     sent.
     """

@@ -32,7 +32,7 @@ _DRAIN_LIMIT_S: Final = 5.0
 class RunOutcome(msgspec.Struct, frozen=True):
     """The results of a run.
 
-    ``leader_engines`` lists the engine of each leader, in order.  ``seconds`` is the time from the first send to the
+    ``leader_engines`` lists the backend of each leader, in order.  ``seconds`` is the time from the first send to the
     last acknowledgement.  ``fsync_us`` is None without a log.
     """
 
@@ -128,7 +128,7 @@ class ClusterRun:
             seconds,
             self._killer.failover_ms,
             self._killer.in_flight,
-            self._leaders.engines,
+            self._leaders.backends,
             max(status.fsync_us for status in statuses),
         )
 
@@ -271,10 +271,10 @@ class _Killer:
 
 
 class Leaders:
-    """``engines`` lists the engine of each leader that has answered, in order."""
+    """``backends`` lists the backend of each leader that has answered, in order."""
 
     def __init__(self, cluster: LocalCluster, client: ExchangeClient) -> None:
-        self.engines: list[str] = []
+        self.backends: list[str] = []
         self._cluster = cluster
         self._session = client.session
         self._answered = self._session.acknowledged
@@ -282,8 +282,8 @@ class Leaders:
 
     @property
     def differ(self) -> bool:
-        """Whether nodes on different engines have led."""
-        return len(set(self.engines)) > 1
+        """Whether nodes on different backends have led."""
+        return len(set(self.backends)) > 1
 
     def poll(self) -> None:
         """Note the current leader; called after every batch written and every answer."""
@@ -293,7 +293,7 @@ class Leaders:
         self._answered = session.acknowledged
         if session.leader != self._last:
             self._last = session.leader
-            self.engines.append(self._cluster.node_at(self._last).engine)
+            self.backends.append(self._cluster.node_at(self._last).engine)
 
     async def hand_over(self) -> None:
         """Transfer leadership to a node on the other engine.  No batch may be in flight."""

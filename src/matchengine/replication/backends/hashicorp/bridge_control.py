@@ -82,7 +82,7 @@ async def greet(connection: socket.socket, node_id: str) -> Hello:
         text = (
             f"bridge: expected version {VERSION} of node {node_id!r}, "
             f"got version {hello.version} of node {hello.node!r}; "
-            "build the engine and the package from the same release"
+            "build the binary and the package from the same release"
         )
         await loop.sock_sendall(connection, frame(FrameKind.FAILURE, text.encode()))
         raise EngineError(text)

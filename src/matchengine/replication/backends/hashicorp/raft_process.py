@@ -87,7 +87,7 @@ class RaftProcess:
             )
         except OSError as error:
             raise EngineError(f"{command[0]}: cannot be started: {error}") from error
-        threading.Thread(target=self._wait_for_exit, name="matchengine-engine", daemon=True).start()
+        threading.Thread(target=self._wait_for_exit, name="matchengine-raft-process", daemon=True).start()
 
     @property
     def pid(self) -> int:
