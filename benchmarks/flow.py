@@ -11,8 +11,7 @@ from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ORDER, ExchangeSnapshotReader
 from matchengine.tools.replay.flash import load_flash
-from matchengine.tools.replay.packed_commands import cancel
-from matchengine.tools.replay.workload import ReplayWorkload
+from matchengine.tools.replay.workload import ReplayWorkload, cancel
 from matchengine.v1.exchange_pb2 import SubmitResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
 from matchengine.venue.client.exchange import ExchangeClient

@@ -29,6 +29,7 @@ MODULES = (
     "matchengine.sync",
     "matchengine.client",
     "matchengine.data",
+    "matchengine.exchange.codec",
     "matchengine.cluster.local",
     "matchengine.service",
     "matchengine.cli.serving",

@@ -104,6 +104,7 @@ MOVED: Final = {
     "matchengine.raft.senders": "matchengine.replication.raft.terms",
     "matchengine.replay": "matchengine.tools.replay",
     "matchengine.replay.leaders": "matchengine.tools.replay.run",
+    "matchengine.replay.packed_commands": "matchengine.tools.replay.workload",
     "matchengine.replica": "matchengine.replication.replica",
     "matchengine.replica.waiting_reads": "matchengine.replication.replica.applier",
     "matchengine.replica.warm_memory": "matchengine.replication.replica.applier",

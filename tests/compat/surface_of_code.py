@@ -26,6 +26,7 @@ PUBLIC = {
     "matchengine.client",
     "matchengine.cluster.local",
     "matchengine.data",
+    "matchengine.exchange.codec",
     "matchengine.service",
     "matchengine.sync",
     "matchengine.testing.simulator",

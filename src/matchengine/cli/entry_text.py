@@ -5,18 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from matchengine.exchange.codec import CommandRecord, batch_header, unpack_batch, unpack_definition
 from matchengine.exchange.grants import AccountRange, unpack_grants, unpack_traders
 from matchengine.exchange.layout import (
-    BATCH_HEADER,
-    COMMAND,
-    INSTRUMENT,
     KIND_GRANTS,
     KIND_INSTRUMENT,
-    KIND_ORDERS,
-    KIND_RULES,
-    KIND_SESSION_ORDERS,
     KIND_SESSIONS,
-    KIND_TEXT_ORDERS,
     KIND_TRADERS,
     VERSION,
 )
@@ -36,7 +30,7 @@ from matchengine.replication.sessions.keyed import split_key
 
 _SHOWN_BYTES: Final = 60
 _SIDES: Final = {side.value: side.name.lower() for side in Side}
-_NAMES: Final = {
+_NAMES: Final[dict[int, str]] = {
     CommandType.NEW: "new",
     CommandType.CANCEL: "cancel",
     CommandType.REPLACE: "replace",
@@ -98,30 +92,30 @@ def _keyed_text(command: SessionCommand) -> str:
 
 def _command_text(command: bytes) -> str:
     """A batch of the exchange, or the bytes of another state machine's command."""
-    if len(command) < BATCH_HEADER.size:
+    try:
+        return _batch_text(command)
+    except ValueError:
         return _raw(command)
-    version, kind, reserved, count = BATCH_HEADER.unpack_from(command)
-    body = command[BATCH_HEADER.size :]
-    if version != VERSION or reserved or not count:
-        return _raw(command)
-    if kind == KIND_INSTRUMENT and len(body) > INSTRUMENT.size:
-        return f"instrument {body[INSTRUMENT.size :].decode(errors='replace')}"
-    if kind == KIND_GRANTS and (grants := unpack_grants(command, count)):
+
+
+def _batch_text(batch: bytes) -> str:
+    """Raises ValueError for a malformed batch."""
+    header = batch_header(batch)
+    if header.version != VERSION or header.reserved or not header.count:
+        return _raw(batch)
+    if header.kind == KIND_INSTRUMENT:
+        return f"instrument {unpack_definition(batch).symbol.decode(errors='replace')}"
+    if header.kind == KIND_GRANTS and (grants := unpack_grants(batch, header.count)):
         return _grants_text(*grants)
-    if kind == KIND_TRADERS:
-        return _traders_text(command)
-    if kind == KIND_SESSIONS:
-        return f"sessions of gateways: {count} changes"
-    if kind in (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS) and len(body) >= count * COMMAND.size:
-        return _orders_text(body[: count * COMMAND.size])
-    return _raw(command)
+    if header.kind == KIND_TRADERS:
+        return _traders_text(batch)
+    if header.kind == KIND_SESSIONS:
+        return f"sessions of gateways: {header.count} changes"
+    return _orders_text(unpack_batch(batch))
 
 
 def _traders_text(command: bytes) -> str:
-    try:
-        shares, orders = unpack_traders(command)
-    except ValueError:
-        return _raw(command)
+    shares, orders = unpack_traders(command)
     traders = ", ".join(sorted({trader for trader, _ in shares if trader}))
     return _command_text(orders) + (f", for trader {traders}" if traders else "")
 
@@ -131,19 +125,14 @@ def _grants_text(trader: str, ranges: list[AccountRange], is_grant: bool) -> str
     return f"accounts {accounts} {'granted to' if is_grant else 'revoked from'} trader {trader}"
 
 
-def _orders_text(records: bytes) -> str:
-    found = [each for each in COMMAND.iter_unpack(records) if each[0] != CommandType.TERMS]
-    if len(found) != 1:
-        counts = Counter(_NAMES.get(each[0], "unknown") for each in found)
-        return f"{len(found):,} orders ({', '.join(f'{count:,} {name}' for name, count in counts.items())})"
-    kind, side, _, _, instrument, account, _, name, target, price, quantity = found[0]
-    what = f"{_NAMES.get(kind, 'unknown')} {name or target or ''}".rstrip()
-    terms = (
-        f", {_SIDES.get(side, 'side?')} {quantity} @ {price} of instrument {instrument}"
-        if kind == CommandType.NEW
-        else ""
-    )
-    return f"{what}, account {account}{terms}"
+def _orders_text(commands: list[CommandRecord]) -> str:
+    if len(commands) != 1:
+        counts = Counter(_NAMES.get(each.type, "unknown") for each in commands)
+        return f"{len(commands):,} orders ({', '.join(f'{count:,} {name}' for name, count in counts.items())})"
+    [order] = commands
+    what = f"{_NAMES.get(order.type, 'unknown')} {order.cl_ord_id or order.orig_cl_ord_id or ''}".rstrip()
+    terms = f", {_SIDES.get(order.side, 'side?')} {order.quantity} @ {order.price} of instrument {order.instrument}"
+    return f"{what}, account {order.account}{terms if order.type == CommandType.NEW else ''}"
 
 
 def _raw(data: bytes) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pyarrow as pa
 
 from matchengine.data.tables import DIGITS, decimals, joined, report_table
-from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.tools.replay.flash import is_flash, load_flash
 from matchengine.tools.replay.lobster import load_lobster
@@ -78,16 +78,14 @@ def _table_of(workload: ReplayWorkload) -> pa.Table:
     places = workload.price_decimals
     rows = [
         (
-            _ACTIONS[CommandType(kind)],
-            cl_ord_id or orig_cl_ord_id,
-            Side(side).name.lower() if side else None,
-            Decimal(price).scaleb(-places) if price else None,
-            quantity or None,
-            ("ioc" if how >> 4 == TimeInForce.IOC else "gtc") if how else None,
+            _ACTIONS[CommandType(each.type)],
+            each.cl_ord_id or each.orig_cl_ord_id,
+            Side(each.side).name.lower() if each.side else None,
+            Decimal(each.price).scaleb(-places) if each.price else None,
+            each.quantity or None,
+            ("ioc" if each.time_in_force == TimeInForce.IOC else "gtc") if each.ord_type else None,
         )
-        for kind, side, how, _, _, _, _, cl_ord_id, orig_cl_ord_id, price, quantity in COMMAND.iter_unpack(
-            workload.commands
-        )
+        for each in unpack_commands(workload.commands)
     ]
     columns = zip(*rows, strict=True) if rows else [()] * len(COLUMNS)
     types = (

@@ -7,6 +7,16 @@ from collections.abc import Generator, Iterator, Sequence
 from typing import Final
 
 from matchengine.exchange.client_ids import ClientIds
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    ReportRecord,
+    batch_header,
+    command_types,
+    pack_answer_header,
+    pack_batch,
+    pack_listed,
+)
 from matchengine.exchange.gateway_sessions import GatewaySessions, split_session_orders
 from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import (
@@ -19,10 +29,6 @@ from matchengine.exchange.instruments import (
     split_listing,
 )
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
-    INSTRUMENT_ANSWER,
     KIND_GRANTS,
     KIND_INSTRUMENT,
     KIND_ORDERS,
@@ -32,7 +38,6 @@ from matchengine.exchange.layout import (
     KIND_TEXT_ORDERS,
     MAX_BATCH_BYTES,
     MAX_INSTRUMENTS,
-    REPORT,
     VERSION,
     NewerLayoutError,
 )
@@ -115,13 +120,14 @@ class BaseEngine(ABC):
         # Leaders' clocks differ, and a new leader's may be behind.  A stamp may also exceed what a snapshot can hold.
         # Few orders do not pass here: ``MatchingEngine.begin_few`` has the same rule.
         self._time = max(self._time, min(time_ns, MAX_INT64))
-        if BATCH_HEADER.size <= len(batch) <= MAX_BATCH_BYTES:
-            version, kind, reserved, count = BATCH_HEADER.unpack_from(batch)
-            if version == VERSION and reserved == 0:
+        if BATCH_HEADER_BYTES <= len(batch) <= MAX_BATCH_BYTES:
+            header = batch_header(batch)
+            kind, count = header.kind, header.count
+            if header.version == VERSION and header.reserved == 0:
                 orders = self._orders_in(batch, kind, count)
                 if orders is not None:
                     return None, orders
-                body = batch[BATCH_HEADER.size :]
+                body = batch[BATCH_HEADER_BYTES:]
                 if kind == KIND_INSTRUMENT and count == 1 and is_definition(body):
                     return self._define(body), b""
                 answer = self._answer_at_once(batch, kind, count)
@@ -132,7 +138,7 @@ class BaseEngine(ABC):
 
     def _orders_in(self, batch: bytes, kind: int, count: int) -> bytes | None:
         """The header and the command records of a batch, or None if it has none or is malformed."""
-        end = BATCH_HEADER.size + count * COMMAND.size
+        end = BATCH_HEADER_BYTES + count * COMMAND_BYTES
         if kind == KIND_ORDERS or (kind == KIND_RULES and self._has_only_rules(batch)):
             return batch if end == len(batch) else None
         # The texts are learned last of all, because a malformed batch must change nothing.
@@ -150,7 +156,7 @@ class BaseEngine(ABC):
         # Before the sessions change, because malformed texts make the whole batch invalid.
         if not self.client_ids.add(texts):
             return None
-        return BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count) + self.gateway_sessions.screened(records, changes)
+        return pack_batch(self.gateway_sessions.screened(records, changes))
 
     def _answer_at_once(self, batch: bytes, kind: int, count: int) -> bytes | None:
         """The answer to a batch of grants or sessions, or None if it is malformed."""
@@ -163,8 +169,8 @@ class BaseEngine(ABC):
 
     def _has_only_rules(self, batch: bytes) -> bool:
         allowed = _OPERATORS_OF_LEVEL_3 if self._level > 2 else _OPERATORS
-        # The slice has the type of every record, and ``strip`` leaves nothing of it if all are allowed.
-        return self._level > 1 and not batch[BATCH_HEADER.size :: COMMAND.size].strip(allowed)
+        # ``strip`` leaves nothing of the types if all are allowed.
+        return self._level > 1 and not command_types(batch[BATCH_HEADER_BYTES:]).strip(allowed)
 
     def _grant(self, batch: bytes, count: int) -> list[bytes]:
         """Change the grants; returns the report of a refusal, or none."""
@@ -172,8 +178,7 @@ class BaseEngine(ABC):
         return [_refusal(reason)] if reason else []
 
     def _answer(self, kind: int, records: Sequence[bytes]) -> bytes:
-        header = ANSWER_HEADER.pack(VERSION, kind, 0, len(records), self._time)
-        return header + b"".join(records)
+        return pack_answer_header(kind, len(records), self._time) + b"".join(records)
 
     # --- instruments -----------------------------------------------------------------------
 
@@ -188,7 +193,7 @@ class BaseEngine(ABC):
         else:
             number, reason = yield from self._relist(definition, action)
         self.listings += 1
-        yield self._answer(KIND_INSTRUMENT, [INSTRUMENT_ANSWER.pack(number, reason)])
+        yield self._answer(KIND_INSTRUMENT, [pack_listed(number, reason)])
 
     def _add(self, definition: bytes) -> tuple[int, Reason]:
         number, reason = self._table.define(definition, self.is_delisted)
@@ -272,4 +277,4 @@ class BaseEngine(ABC):
 
 def _refusal(reason: Reason) -> bytes:
     """The report for a whole batch that has changed nothing."""
-    return REPORT.pack(ExecType.REJECTED, OrdStatus.REJECTED, 0, reason, *(12 * (0,)))
+    return ReportRecord(ExecType.REJECTED, OrdStatus.REJECTED, reason=reason).pack()

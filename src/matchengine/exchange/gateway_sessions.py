@@ -14,8 +14,16 @@ from enum import IntEnum
 from struct import Struct, error
 from typing import Final, NamedTuple, TypeAlias
 
-from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_SESSIONS, VERSION
-from matchengine.exchange.types import MAX_INT64, CommandType, Reason
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    answer_header,
+    mark_not_granted,
+    pack_batch_header,
+)
+from matchengine.exchange.layout import KIND_SESSIONS
+from matchengine.exchange.types import MAX_INT64
 
 MAX_GATEWAY_SESSIONS: Final = 4_096
 MAX_NAME_BYTES: Final = 64
@@ -35,9 +43,6 @@ _RECORDS: Final = Struct("<HH")
 _COUNT: Final = Struct("<I")
 #: The last epoch and the number of sessions in a snapshot.
 _TABLE: Final = Struct("<QI")
-#: Where a command has ``invalid``.
-_INVALID: Final = 12
-_WORD: Final = Struct("<I")
 
 
 class SessionAction(IntEnum):
@@ -82,12 +87,12 @@ OrderedChange: TypeAlias = tuple[int, int, SessionChange]
 
 def pack_changes(changes: Sequence[SessionChange]) -> bytes:
     """The batch that changes sessions without any orders."""
-    return BATCH_HEADER.pack(VERSION, KIND_SESSIONS, 0, len(changes)) + b"".join(map(_pack_change, changes))
+    return pack_batch_header(KIND_SESSIONS, len(changes)) + b"".join(map(_pack_change, changes))
 
 
 def read_answer(answer: bytes) -> list[GatewaySession]:
     """The sessions in the answer to a batch of :func:`pack_changes`."""
-    records, count = answer[ANSWER_HEADER.size :], ANSWER_HEADER.unpack_from(answer)[3]
+    records, count = answer[ANSWER_HEADER_BYTES:], answer_header(answer).count
     form = _DATED_SESSION if len(records) == count * _DATED_SESSION.size else _SESSION
     return [GatewaySession(*numbers) for numbers in form.iter_unpack(records)]
 
@@ -131,7 +136,7 @@ class GatewaySessions:
     def execute(self, batch: bytes, count: int, level: int) -> list[bytes] | None:
         """Make the changes of a batch of kind 6; returns the records of their sessions, or None if it is malformed."""
         try:
-            changes, end = _read_changes(batch, BATCH_HEADER.size, count, level)
+            changes, end = _read_changes(batch, BATCH_HEADER_BYTES, count, level)
         except ValueError:
             return None
         if end != len(batch):
@@ -171,7 +176,7 @@ class GatewaySessions:
             return records
         marked = bytearray(records)
         for first, count in refused:
-            _refuse(marked, first, count)
+            mark_not_granted(marked, first * COMMAND_BYTES, count)
         return bytes(marked)
 
     # --- snapshots -------------------------------------------------------------------------
@@ -233,7 +238,7 @@ def split_session_orders(batch: bytes, count: int, level: int) -> tuple[bytes, l
 
     Raises ValueError for a malformed batch.
     """
-    start, at = BATCH_HEADER.size, BATCH_HEADER.size + count * COMMAND.size
+    start, at = BATCH_HEADER_BYTES, BATCH_HEADER_BYTES + count * COMMAND_BYTES
     changes: list[OrderedChange] = []
     try:
         (missing,) = _COUNT.unpack_from(batch, at)
@@ -249,11 +254,3 @@ def split_session_orders(batch: bytes, count: int, level: int) -> tuple[bytes, l
     except error as cause:
         raise ValueError("the changes are cut off") from cause
     return batch[start:at], changes, batch[end:]
-
-
-def _refuse(records: bytearray, first: int, count: int) -> None:
-    """Mark command records as those of a sender that may not act for the account."""
-    for start in range(first * COMMAND.size, (first + count) * COMMAND.size, COMMAND.size):
-        # TERMS have other fields there, and belong to the next command.
-        if records[start] != CommandType.TERMS:
-            _WORD.pack_into(records, start + _INVALID, Reason.ACCOUNT_NOT_GRANTED)

@@ -13,9 +13,15 @@ from collections.abc import Callable, Iterable, Sequence
 from struct import Struct, error
 from typing import Final, TypeAlias
 
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    batch_header,
+    command_accounts,
+    mark_not_granted,
+    pack_batch_header,
+)
 from matchengine.exchange.layout import (
-    BATCH_HEADER,
-    COMMAND,
     KIND_GRANTS,
     KIND_ORDERS,
     KIND_SESSION_ORDERS,
@@ -23,7 +29,7 @@ from matchengine.exchange.layout import (
     KIND_TRADERS,
     VERSION,
 )
-from matchengine.exchange.types import CommandType, Reason
+from matchengine.exchange.types import Reason
 
 #: The first and the last account.
 AccountRange: TypeAlias = tuple[int, int]
@@ -49,28 +55,20 @@ _SHARE: Final = Struct("<HB")
 _FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))
 _RANGE: Final = Struct("<II")
 _COUNT: Final = Struct("<I")
-#: Where a command has its account, and ``invalid`` after it, in words of four bytes.
-_ACCOUNT_WORD: Final = 2
-_WORD: Final = Struct("<I")
 
 
 def pack_grants(trader: str, ranges: Iterable[AccountRange], *, is_grant: bool) -> bytes:
     """The batch that grants accounts to a trader, or revokes them."""
     name, records = trader.encode(), [_RANGE.pack(*each) for each in ranges]
-    return (
-        BATCH_HEADER.pack(VERSION, KIND_GRANTS, 0, len(records))
-        + _HEAD.pack(is_grant, len(name))
-        + name
-        + b"".join(records)
-    )
+    return pack_batch_header(KIND_GRANTS, len(records)) + _HEAD.pack(is_grant, len(name)) + name + b"".join(records)
 
 
 def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bool] | None:
     """The arguments of :func:`pack_grants` for a batch with ``count`` ranges; None if it is malformed."""
-    names = BATCH_HEADER.size + _HEAD.size
+    names = BATCH_HEADER_BYTES + _HEAD.size
     if len(batch) < names:
         return None
-    is_grant, length = _HEAD.unpack_from(batch, BATCH_HEADER.size)
+    is_grant, length = _HEAD.unpack_from(batch, BATCH_HEADER_BYTES)
     name, records = batch[names : names + length], batch[names + length :]
     if is_grant > 1 or not _is_name(name) or len(records) != count * _RANGE.size:
         return None
@@ -80,7 +78,7 @@ def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bo
 
 def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
     """The batch that says for whom ``orders`` are: each trader, or ``""``, with the number of its next records."""
-    parts = [BATCH_HEADER.pack(VERSION, KIND_TRADERS, 0, len(shares))]
+    parts = [pack_batch_header(KIND_TRADERS, len(shares))]
     for trader, count in shares:
         # A name that is too long stays so, and has no grants.  To refuse it would fail the commands of others, too.
         name = trader.encode()[: MAX_TRADER_BYTES + 1]
@@ -90,17 +88,17 @@ def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
 
 def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
     """The arguments of :func:`pack_traders`; ValueError if the batch is malformed."""
-    shares, at = [], BATCH_HEADER.size
+    shares, at = [], BATCH_HEADER_BYTES
     try:
-        for _ in range(BATCH_HEADER.unpack_from(batch)[3]):
+        for _ in range(batch_header(batch).count):
             count, length = _SHARE.unpack_from(batch, at)
             at += _SHARE.size + length
             shares.append((batch[at - length : at].decode("latin-1"), count))
-        version, kind, _, records = BATCH_HEADER.unpack_from(batch, at)
+        header = batch_header(batch[at:])
     except error as cause:
         raise ValueError("the traders are cut off") from cause
-    has_orders = version == VERSION and kind in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
-    if not has_orders or records != sum(count for _, count in shares):
+    has_orders = header.version == VERSION and header.kind in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
+    if not has_orders or header.count != sum(count for _, count in shares):
         raise ValueError("the traders are not followed by as many orders as they have")
     return shares, batch[at:]
 
@@ -160,13 +158,13 @@ class Grants:
         """
         if level >= EVERY_ROUTE_LEVEL and batch.startswith(_FOR_TRADERS):
             batch = self._screened_for_traders(batch)
-        if not client.startswith(TRADER) or len(batch) < BATCH_HEADER.size or batch[0] != VERSION:
+        if not client.startswith(TRADER) or len(batch) < BATCH_HEADER_BYTES or batch[0] != VERSION:
             return batch
-        _, kind, _, count = BATCH_HEADER.unpack_from(batch)
+        header = batch_header(batch)
         # All other kinds are for operators and gateways.
-        if kind not in (KIND_ORDERS, KIND_TEXT_ORDERS):
+        if header.kind not in (KIND_ORDERS, KIND_TEXT_ORDERS):
             return b""
-        return self._screened_records(batch, _trader(client), 0, count)
+        return self._screened_records(batch, _trader(client), 0, header.count)
 
     def _screened_for_traders(self, batch: bytes) -> bytes:
         try:
@@ -181,19 +179,21 @@ class Grants:
         return orders
 
     def _screened_records(self, batch: bytes, trader: str, first: int, count: int) -> bytes:
-        start = BATCH_HEADER.size + first * COMMAND.size
-        end = start + count * COMMAND.size
+        start = BATCH_HEADER_BYTES + first * COMMAND_BYTES
+        end = start + count * COMMAND_BYTES
         # It is malformed, and the exchange answers so.
         if len(batch) < end:
             return batch
-        orders = batch[start:end]
-        # A fifth of the time that unpacking them one by one takes.  x86 and ARM are little-endian, like the layout.
-        accounts = set(memoryview(orders).cast("I")[_ACCOUNT_WORD :: COMMAND.size // 4].tolist())
+        accounts = command_accounts(batch[start:end])
         # One search is enough if all accounts are in one range.
         if not accounts or self.covers(trader, min(accounts), max(accounts)):
             return batch
         refused = {account for account in accounts if not self.covers(trader, account, account)}
-        return _marked(batch, range(start, end, COMMAND.size), refused) if refused else batch
+        if not refused:
+            return batch
+        marked = bytearray(batch)
+        mark_not_granted(marked, start, count, refused)
+        return bytes(marked)
 
     def visible_to(self, batch: bytes, client: str, level: int) -> list[AccountRange] | None:
         """The accounts of which an answer may have reports, beside the one that each command names; None for all."""
@@ -230,7 +230,7 @@ def read_grants(take: Callable[[int], bytes], level: int) -> Grants:
         (count,) = _COUNT.unpack(take(_COUNT.size))
         if not count or (count > MAX_SPLIT_RANGES and level < 3):
             raise ValueError(f"snapshot: a trader has {count} ranges of accounts; 1 to {MAX_SPLIT_RANGES} are possible")
-        batch = BATCH_HEADER.pack(VERSION, KIND_GRANTS, 0, count) + head + name + take(count * _RANGE.size)
+        batch = pack_batch_header(KIND_GRANTS, count) + head + name + take(count * _RANGE.size)
         if reason := grants.execute(batch, count, level, is_restored=True):
             raise ValueError(f"snapshot: the grants of a trader are not valid: {reason.name}")
     return grants
@@ -259,14 +259,3 @@ def _others(ranges: list[AccountRange]) -> list[AccountRange]:
     """All accounts that are not in ``ranges``, which are joined."""
     lasts, firsts = [-1, *(last for _, last in ranges)], [*(first for first, _ in ranges), LAST_ACCOUNT + 1]
     return [(last + 1, first - 1) for last, first in zip(lasts, firsts, strict=True) if last + 1 < first]
-
-
-def _marked(batch: bytes, starts: range, refused: set[int]) -> bytes:
-    """The batch with a mark in each command that begins at one of ``starts``, and is for one of the accounts."""
-    marked = bytearray(batch)
-    for start in starts:
-        # TERMS have other fields there, and belong to the next command.
-        account = start + _ACCOUNT_WORD * _WORD.size
-        if batch[start] != CommandType.TERMS and _WORD.unpack_from(batch, account)[0] in refused:
-            _WORD.pack_into(marked, account + _WORD.size, Reason.ACCOUNT_NOT_GRANTED)
-    return bytes(marked)

@@ -10,6 +10,13 @@ from types import FunctionType
 from typing import Final
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    BATCH_HEADER_BYTES,
+    REPORT_BYTES,
+    answer_header,
+    pack_answer_header,
+)
 from matchengine.exchange.grants import AccountRange, Grants
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.kernel.codes import A_DAY, AUCTION_ONLY, OPENING_ONLY
@@ -20,7 +27,6 @@ from matchengine.exchange.kernel.frozen_unseen import FrozenUnseen
 from matchengine.exchange.kernel.kernel import Kernel
 from matchengine.exchange.kernel.own_reports import OwnReports
 from matchengine.exchange.kernel.unseen_orders import FOR_CLOSE, offset_of, reference_of
-from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, REPORT
 from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position, Quote
 from matchengine.exchange.snapshot import (
     ORDER,
@@ -111,17 +117,17 @@ class MatchingEngine(BaseEngine):
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         kernel = self._kernel
-        done = kernel.execute(batch, BATCH_HEADER.size, self._time, _LITTLE_WORK)
+        done = kernel.execute(batch, BATCH_HEADER_BYTES, self._time, _LITTLE_WORK)
         return done or BatchExecution(kernel, None, granted)
 
     def for_sender(self, reports: bytes, granted: list[AccountRange]) -> bytes:
         """The answer of :meth:`begin`, from the reports that :meth:`begin_few` has just returned."""
-        own = self._kernel.own_reports(BATCH_HEADER.size, granted)
+        own = self._kernel.own_reports(BATCH_HEADER_BYTES, granted)
         assert own is not None
-        return _answer_with(reports, [own.pick(reports, ANSWER_HEADER.size)])[0]
+        return _answer_with(reports, [own.pick(reports, ANSWER_HEADER_BYTES)])[0]
 
     def _begin_orders(self, batch: bytes) -> None:
-        self._kernel.begin(batch, BATCH_HEADER.size, self._time)
+        self._kernel.begin(batch, BATCH_HEADER_BYTES, self._time)
 
     def _execute_orders(self, batch: bytes) -> bytes:
         self._begin_orders(batch)
@@ -528,7 +534,7 @@ class BatchExecution:
         if not self._kernel.step(_WORK):
             return None
         self.reports = self._kernel.finish()
-        own = self._kernel.own_reports(BATCH_HEADER.size, self._granted)
+        own = self._kernel.own_reports(BATCH_HEADER_BYTES, self._granted)
         if own is None:
             return self.reports
         self._for_sender = _picked(own, self.reports)
@@ -542,14 +548,14 @@ def _picked(own: OwnReports, answer: tuple[bytes, ...]) -> Iterator[tuple[bytes,
         # Others may run between two chunks, because each has up to 1 MiB.
         if place:
             yield None
-        picked.append(own.pick(chunk, 0 if place else ANSWER_HEADER.size))
+        picked.append(own.pick(chunk, 0 if place else ANSWER_HEADER_BYTES))
     yield _answer_with(answer[0], picked)
 
 
 def _answer_with(answer: bytes, picked: list[bytes]) -> tuple[bytes, ...]:
     """The chunks of an answer that begins like this one, and has other reports."""
-    version, kind, reserved, _, time = ANSWER_HEADER.unpack_from(answer)
-    header = ANSWER_HEADER.pack(version, kind, reserved, sum(map(len, picked)) // REPORT.size, time)
+    old = answer_header(answer)
+    header = pack_answer_header(old.kind, sum(map(len, picked)) // REPORT_BYTES, old.exchange_time)
     return (header + picked[0], *filter(None, picked[1:]))
 
 

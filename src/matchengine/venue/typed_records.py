@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
 from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.codec import ReportRecord, unpack_reports
 from matchengine.exchange.decimals import format_price, format_quantity, format_units
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.layout import REPORT, TRADE
+from matchengine.exchange.layout import TRADE
 from matchengine.exchange.types import ExecType, Reason
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -118,22 +119,20 @@ def report_rows(
     }
     for part in parts:
         time, index = part.exchange_time, part.index
-        for (
-            kind, status, side, reason, command, number, account, order_id, name, orig, trade_id,
-            ticks, last_ticks, last_lots, leaves_lots, cum_lots,
-        ) in REPORT.iter_unpack(part.records):  # fmt: skip
-            symbol, prices, quantities = known.get(number, _NO_INSTRUMENT)
-            if kind == _ALL_CANCELED:
+        for each in unpack_reports(part.records):
+            symbol, prices, quantities = known.get(each.instrument, _NO_INSTRUMENT)
+            name, orig, reason = each.cl_ord_id, each.orig_cl_ord_id, each.reason
+            if each.exec_type == _ALL_CANCELED:
                 price = last_px = last_qty = leaves_qty = cum_qty = ""
             else:
-                price = prices[ticks] if ticks else ""
-                leaves_qty, cum_qty = quantities[leaves_lots], quantities[cum_lots]
-                last_px, last_qty = (prices[last_ticks], quantities[last_lots]) if last_lots else ("", "")
+                price = prices[each.price] if each.price else ""
+                leaves_qty, cum_qty = quantities[each.leaves_qty], quantities[each.cum_qty]
+                last_px, last_qty = (prices[each.last_px], quantities[each.last_qty]) if each.last_qty else ("", "")
             text, orig_text = (texts[name], texts[orig]) if name >= FIRST_TEXT or orig >= FIRST_TEXT else ("", "")
             rows.append(ReportRow(
-                chr(kind), chr(status), side, reason_name(reason) if reason else "", symbol, account, order_id,
-                name, orig, text, orig_text, trade_id, price, last_px, last_qty, leaves_qty, cum_qty, time,
-                index, command,
+                chr(each.exec_type), chr(each.ord_status), each.side, reason_name(reason) if reason else "", symbol,
+                each.account, each.order_id, name, orig, text, orig_text, each.trade_id, price, last_px, last_qty,
+                leaves_qty, cum_qty, time, index, each.command,
             ))  # fmt: skip
     return rows
 
@@ -150,46 +149,35 @@ def reason_name(reason: int) -> str:
     return _REASONS.get(reason, str(reason))
 
 
-def fill_in_report(report: pb.Report, fields: tuple[Any, ...], names: ReportNames) -> None:
-    """See :data:`matchengine.exchange.layout.REPORT` for the fields, which are numbers."""
-    (
-        exec_type, ord_status, side, reason, command, number, account, order_id, cl_ord_id, orig, trade_id,
-        price, last_px, last_qty, leaves_qty, cum_qty,
-    ) = fields  # fmt: skip
-    report.exec_type = chr(exec_type)
-    report.ord_status = chr(ord_status)
-    report.side = side
-    report.command = command
-    report.account = account
-    report.order_id = order_id
-    report.cl_ord_id = cl_ord_id
+def fill_in_report(typed: pb.Report, report: ReportRecord, names: ReportNames) -> None:
+    """Translate a report into an empty message.  A price or a last quantity of 0 means that there is none."""
+    typed.exec_type = chr(report.exec_type)
+    typed.ord_status = chr(report.ord_status)
+    typed.side = report.side  # type: ignore[assignment]
+    typed.command = report.command
+    typed.account = report.account
+    typed.order_id = report.order_id
+    typed.cl_ord_id = report.cl_ord_id
     # Writing a 0 takes as long as any other number, and a large answer has millions of them.
-    if orig:
-        report.orig_cl_ord_id = orig
-    if trade_id:
-        report.trade_id = trade_id
-    if reason:
-        report.reason = reason_name(reason)
-    if cl_ord_id >= FIRST_TEXT or orig >= FIRST_TEXT:
-        report.text_id = names.text(account, cl_ord_id)
-        report.orig_text_id = names.text(account, orig)
-    instrument = names.instrument(number)
-    if exec_type == _ALL_CANCELED:
-        report.canceled_orders = cum_qty
-        report.symbol = "" if instrument is None else instrument.symbol
+    if report.orig_cl_ord_id:
+        typed.orig_cl_ord_id = report.orig_cl_ord_id
+    if report.trade_id:
+        typed.trade_id = report.trade_id
+    if report.reason:
+        typed.reason = reason_name(report.reason)
+    if report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT:
+        typed.text_id = names.text(report.account, report.cl_ord_id)
+        typed.orig_text_id = names.text(report.account, report.orig_cl_ord_id)
+    instrument = names.instrument(report.instrument)
+    if report.exec_type == _ALL_CANCELED:
+        typed.canceled_orders = report.cum_qty
+        typed.symbol = "" if instrument is None else instrument.symbol
     elif instrument is not None:
-        _fill_in_amounts(report, instrument, price, last_px, last_qty, leaves_qty, cum_qty)
-
-
-def _fill_in_amounts(
-    report: pb.Report, instrument: Instrument, price: int, last_px: int, last_qty: int, leaves_qty: int, cum_qty: int
-) -> None:
-    """Add symbol, prices and quantities.  A price or a last quantity of 0 means that there is none."""
-    report.symbol = instrument.symbol
-    report.leaves_qty = format_quantity(instrument, leaves_qty)
-    report.cum_qty = format_quantity(instrument, cum_qty)
-    if price:
-        report.price = format_price(instrument, price)
-    if last_qty:
-        report.last_px = format_price(instrument, last_px)
-        report.last_qty = format_quantity(instrument, last_qty)
+        typed.symbol = instrument.symbol
+        typed.leaves_qty = format_quantity(instrument, report.leaves_qty)
+        typed.cum_qty = format_quantity(instrument, report.cum_qty)
+        if report.price:
+            typed.price = format_price(instrument, report.price)
+        if report.last_qty:
+            typed.last_px = format_price(instrument, report.last_px)
+            typed.last_qty = format_quantity(instrument, report.last_qty)

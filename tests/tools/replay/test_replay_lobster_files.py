@@ -13,8 +13,7 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Side
 from matchengine.tools.replay import lobster_day
 from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.packed_commands import cancel, limit_order, reduce
-from matchengine.tools.replay.workload import ReplayWorkload
+from matchengine.tools.replay.workload import ReplayWorkload, cancel, new_order, reduce
 
 NAME = "ABC_2012-06-21_34200000_57600000_{}_2.csv"
 NOTHING = "9999999999,0,-9999999999,0"
@@ -154,7 +153,7 @@ class Exchange:
         side = self.chance.choice((Side.BUY, Side.SELL))
         price = 1000 + self.chance.randint(-1, 12) * (-1 if side is Side.BUY else 1)
         left = self.chance.randint(1, 9)
-        reports = self.reports(limit_order(self.last_id, side, price, left, ioc=False))
+        reports = self.reports(new_order(self.last_id, side, price, left, ioc=False))
         for report in reports:
             if report[0] == ExecType.TRADE and report[8] - 1 != self.last_id:
                 maker, quantity = report[8] - 1, report[13]

@@ -9,7 +9,7 @@ from exchange_tools import BUY, SELL, batch, instrument_batch, new, rules_batch
 from random_batches import random_command
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.layout import REPORT
+from matchengine.exchange.codec import REPORT_BYTES, unpack_reports
 from matchengine.exchange.types import ExecType, Phase, Rule
 from matchengine.replication.raft.types import Entry
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -55,11 +55,11 @@ def told(node, account, sequence=0):
         pass
     assert not positions.are_outdated
     return [
-        (span.index, report[5], position)
+        (span.index, report.instrument, position)
         for span in feed.since(sequence, ALL)
-        for report in REPORT.iter_unpack(b"".join(span.records)[max(sequence - span.previous, 0) * REPORT.size :])
+        for report in unpack_reports(b"".join(span.records)[max(sequence - span.previous, 0) * REPORT_BYTES :])
         for position in [positions.take(report)]
-        if report[0] == ExecType.TRADE
+        if report.exec_type == ExecType.TRADE
     ]
 
 

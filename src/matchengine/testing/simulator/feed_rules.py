@@ -6,7 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final, TypeAlias
 
-from matchengine.exchange.layout import BOOK_UPDATE, REPORT
+from matchengine.exchange.codec import unpack_reports
+from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType
 from matchengine.replication.raft.types import Entry
@@ -200,13 +201,12 @@ class _Judge:
     def _add(self, batch: AppliedBatch) -> None:
         counts, records = defaultdict[_Name, int](int), defaultdict[_Name, bytes](bytes)
         places = self._places
-        for report in _reports(batch):
-            exec_type, _, _, _, _, instrument, account, *_ = REPORT.unpack(report)
-            if exec_type not in _REJECTIONS:
-                if instrument:  # not a cancellation of everything that an account has
-                    counts[BookFeeds, places[instrument]] += 1
-                counts[AccountFeeds, account] += 1
-                records[AccountFeeds, account] += report
+        for report in (each for chunk, start in reports_of(batch) for each in unpack_reports(chunk[start:])):
+            if report.exec_type not in _REJECTIONS:
+                if report.instrument:  # not a cancellation of everything that an account has
+                    counts[BookFeeds, places[report.instrument]] += 1
+                counts[AccountFeeds, report.account] += 1
+                records[AccountFeeds, report.account] += report.pack()
         for chunk in batch.updates:
             for update in BOOK_UPDATE.iter_unpack(chunk):
                 records[BookFeeds, places[update[3]]] += BOOK_UPDATE.pack(*update)
@@ -214,12 +214,6 @@ class _Judge:
             end = self.sequences[name] + count
             self.spans[name, self.sequences[name]] = (end, records[name])
             self.sequences[name] = end
-
-
-def _reports(batch: AppliedBatch) -> Iterator[bytes]:
-    for chunk, start in reports_of(batch):
-        for at in range(start, len(chunk), REPORT.size):
-            yield chunk[at : at + REPORT.size]
 
 
 def _finish(work: Iterator[None]) -> None:

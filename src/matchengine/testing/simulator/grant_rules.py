@@ -11,17 +11,14 @@ from collections.abc import Iterator
 from struct import Struct
 from typing import Final
 
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, answer_header, batch_header, unpack_answer, unpack_batch
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
     KIND_GRANTS,
     KIND_ORDERS,
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
-    REPORT,
 )
-from matchengine.exchange.types import CommandType, Reason
+from matchengine.exchange.types import Reason
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
@@ -32,8 +29,6 @@ from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 
-#: Where a report has its reason.
-_REASON: Final = ANSWER_HEADER.size + 3
 #: The accounts behind the header of a grant or a revocation.
 _RANGE: Final = Struct("<II")
 _ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
@@ -70,12 +65,9 @@ class GrantedAccounts(Checker):
             self.context.count("commands without a grant", len(self._refused[batch]))
         refused = self._refused[batch]
         # The same reason says that a gateway has lost the session for which it sends orders.
-        if batch[1] == KIND_SESSION_ORDERS or answer[1] != KIND_ORDERS:
+        if batch_header(batch).kind == KIND_SESSION_ORDERS or answer_header(answer).kind != KIND_ORDERS:
             return
-        if not (refused or Reason.ACCOUNT_NOT_GRANTED in answer[_REASON :: REPORT.size]):
-            return
-        told = {(report[4], report[3]) for report in REPORT.iter_unpack(answer[ANSWER_HEADER.size :])}
-        for position, reason in told:
+        for position, reason in {(report.command, report.reason) for report in unpack_answer(answer)}:
             if (position in refused) != (reason == Reason.ACCOUNT_NOT_GRANTED):
                 sender = self._senders[batch]
                 self.broken(
@@ -85,15 +77,12 @@ class GrantedAccounts(Checker):
 
     def _judge(self, batch: bytes) -> Iterator[int]:
         """Learn from the next batch of the log, and find the commands that its sender may not send."""
-        kind, (role, trader) = batch[1], self._senders[batch].split()
+        kind, (role, trader) = batch_header(batch).kind, self._senders[batch].split()
         if kind == KIND_GRANTS:
-            self._grant(batch[BATCH_HEADER.size :])
+            self._grant(batch[BATCH_HEADER_BYTES:])
         elif role == "trader" and kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
-            end = BATCH_HEADER.size + BATCH_HEADER.unpack_from(batch)[3] * COMMAND.size
-            records = COMMAND.iter_unpack(batch[BATCH_HEADER.size : end])
-            # What an order has beyond its own fields does not count.
-            commands = [record for record in records if record[0] != CommandType.TERMS]
-            yield from (at for at, command in enumerate(commands) if command[5] not in self._granted[trader])
+            granted = self._granted[trader]
+            yield from (at for at, command in enumerate(unpack_batch(batch)) if command.account not in granted)
 
     def _grant(self, body: bytes) -> None:
         is_grant, length = body[0], body[1]

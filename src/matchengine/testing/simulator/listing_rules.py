@@ -12,15 +12,19 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    ReportRecord,
+    answer_header,
+    batch_header,
+    unpack_batch,
+    unpack_definition,
+    unpack_listed,
+    unpack_reports,
+)
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
-    INSTRUMENT,
-    INSTRUMENT_ANSWER,
     KIND_INSTRUMENT,
     KIND_RULES,
-    REPORT,
 )
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, ExecType, Listing, Reason, Rule, Side
@@ -80,8 +84,8 @@ class ListedInstruments(Checker):
         if entry.data not in self._executed:
             # Some node has executed every entry before, so this is the first time in the order of the log.
             self._executed.add(entry.data)
-            if answer[1] == KIND_INSTRUMENT:
-                self._define(process, entry, *INSTRUMENT_ANSWER.unpack(answer[-INSTRUMENT_ANSWER.size :]))
+            if answer_header(answer).kind == KIND_INSTRUMENT:
+                self._define(process, entry, *unpack_listed(answer))
             else:
                 self._read(process, entry.data, exchange.history[exchange.history.end - 1])
         if entry.data in self._expected:
@@ -95,11 +99,10 @@ class ListedInstruments(Checker):
     # --- definitions -----------------------------------------------------------------------
 
     def _define(self, process: SimulatedProcess, entry: Entry, number: int, reason: int) -> None:
-        price_decimals, lot_decimals, _, action, tick, lot = INSTRUMENT.unpack_from(entry.data, BATCH_HEADER.size)
-        symbol = entry.data[BATCH_HEADER.size + INSTRUMENT.size :]
-        new = _Listed(
-            len(self._listed) + 1, tick * 10 ** (_DECIMALS - price_decimals), lot * 10 ** (_DECIMALS - lot_decimals)
-        )
+        defined = unpack_definition(entry.data)
+        symbol, action = defined.symbol, defined.listing
+        tick = defined.tick_size * 10 ** (_DECIMALS - defined.price_decimals)
+        new = _Listed(len(self._listed) + 1, tick, defined.lot_size * 10 ** (_DECIMALS - defined.quantity_decimals))
         old = self._latest.get(symbol)
         right = self._reasons(action if entry.level > 2 or not action else None, old, new)
         if reason not in right:
@@ -150,30 +153,31 @@ class ListedInstruments(Checker):
     def _read(self, process: SimulatedProcess, data: bytes, batch: AppliedBatch) -> None:
         """Learn from the reports about a batch, those of orders that ended before it first."""
         for report in _reports(batch.notices):
-            self._learn(process, *report)
+            self._learn(process, report)
         reports = list(_reports(batch.answer))
         begins = _bookings(data, reports)
         for report in reports:
             # Orders may trade within a batch of rules, behind the one that lets positions be booked.
-            while begins and report[4] >= begins[0][0]:
+            while begins and report.command >= begins[0][0]:
                 self._listed[begins.pop(0)[1]].is_booked = True
-            self._learn(process, *report)
+            self._learn(process, report)
         for _, instrument in begins:
             self._listed[instrument].is_booked = True
 
-    def _learn(self, process: SimulatedProcess, exec_type: int, *others: int) -> None:
-        _, side, _, _, instrument, account, order_id, _, _, _, _, price, quantity, leaves, _ = others
+    def _learn(self, process: SimulatedProcess, report: ReportRecord) -> None:
+        exec_type, instrument, order_id = report.exec_type, report.instrument, report.order_id
         if exec_type in _REJECTIONS or not instrument:
             return
         listed = self._listed[instrument]
         if listed.is_delisted:
             self.broken(f"{process.id} reports {ExecType(exec_type).name} in a delisted instrument")
-        if leaves:
+        if report.leaves_qty:
             self._open[order_id] = instrument
         else:
             self._open.pop(order_id, None)
         if exec_type == ExecType.TRADE and listed.is_booked:
-            self._book((account, instrument), side, quantity * listed.lot, price * listed.tick)
+            place = report.account, instrument
+            self._book(place, report.side, report.last_qty * listed.lot, report.last_px * listed.tick)
 
     def _book(self, place: tuple[int, int], side: int, quantity: int, price: int) -> None:
         bought, bought_amount, sold, sold_amount = self._positions[place]
@@ -183,21 +187,21 @@ class ListedInstruments(Checker):
             self._positions[place] = bought, bought_amount, sold + quantity, sold_amount + quantity * price
 
 
-def _reports(chunks: Sequence[bytes]) -> Iterator[tuple[int, ...]]:
+def _reports(chunks: Sequence[bytes]) -> Iterator[ReportRecord]:
     """The reports in an answer."""
     for place, chunk in enumerate(chunks):
-        yield from REPORT.iter_unpack(chunk if place else chunk[ANSWER_HEADER.size :])
+        yield from unpack_reports(chunk if place else chunk[ANSWER_HEADER_BYTES:])
 
 
-def _bookings(data: bytes, reports: list[tuple[int, ...]]) -> list[tuple[int, int]]:
+def _bookings(data: bytes, reports: list[ReportRecord]) -> list[tuple[int, int]]:
     """At which of its commands a batch of rules begins to book positions, and in which instruments."""
-    if data[1] != KIND_RULES or any(report[3] == Reason.MALFORMED_BATCH for report in reports):
+    if batch_header(data).kind != KIND_RULES or any(report.reason == Reason.MALFORMED_BATCH for report in reports):
         return []
-    rejected = {report[4] for report in reports if report[0] in _REJECTIONS}
+    rejected = {report.command for report in reports if report.exec_type in _REJECTIONS}
     return [
-        (position, record[4])
-        for position, record in enumerate(COMMAND.iter_unpack(data[BATCH_HEADER.size :]))
-        if record[:2] == (CommandType.SET_RULE, Rule.POSITIONS) and position not in rejected
+        (position, command.instrument)
+        for position, command in enumerate(unpack_batch(data))
+        if (command.type, command.side) == (CommandType.SET_RULE, Rule.POSITIONS) and position not in rejected
     ]
 
 

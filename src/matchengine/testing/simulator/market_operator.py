@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from matchengine.exchange.codec import CommandRecord, Definition, pack_batch, pack_definition
 from matchengine.exchange.grants import pack_grants
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_RULES, VERSION
+from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.types import A_DAY, CommandType, Limit, Listing, Phase, Rule
 from matchengine.testing.simulator.chance import Chance
 
@@ -129,7 +130,7 @@ def _relisting(chance: Chance, number: int, instruments: Sequence[TradedInstrume
     symbol, instrument = SYMBOLS[place], instruments[place].number
     is_delisting = turn % _DELISTINGS == _DELISTINGS - 1
     if step == 4:
-        cancel = COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, instrument, 0, 0, 0, 0, 0, 0)
+        cancel = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument).pack()
         return _packed(_setting(Rule.PHASE, Phase.HALTED, instrument, number), cancel)
     if step == 5:
         return _definition(symbol, Listing.DELIST if is_delisting else Listing.CHANGE, *_sizes(chance, 2 * turn))
@@ -155,8 +156,7 @@ def _sizes(chance: Chance, number: int) -> tuple[tuple[int, int], tuple[int, int
 
 def _definition(symbol: bytes, action: Listing, tick: tuple[int, int], lot: tuple[int, int]) -> bytes:
     """What is done with an instrument; ``tick`` and ``lot`` are as those of :func:`_sizes`."""
-    body = INSTRUMENT.pack(tick[0], lot[0], len(symbol), action, tick[1], lot[1]) + symbol
-    return BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + body
+    return pack_definition(Definition(symbol, tick[0], lot[0], tick[1], lot[1], action))
 
 
 def _grant(trader: str, number: int) -> bytes:
@@ -205,12 +205,14 @@ def _amount(max_quantity: int, price: int) -> int:
 
 
 def _limit(limit: Limit, value: int, instrument: int, account: int, number: int) -> bytes:
-    return COMMAND.pack(CommandType.SET_LIMIT, limit, 0, 0, instrument, account, 0, number, 0, value, 0)
+    return CommandRecord(
+        CommandType.SET_LIMIT, limit, instrument=instrument, account=account, cl_ord_id=number, price=value
+    ).pack()
 
 
 def _setting(rule: Rule, value: int, instrument: int, number: int) -> bytes:
-    return COMMAND.pack(CommandType.SET_RULE, rule, 0, 0, instrument, 0, 0, number, 0, value, 0)
+    return CommandRecord(CommandType.SET_RULE, rule, instrument=instrument, cl_ord_id=number, price=value).pack()
 
 
 def _packed(*records: bytes) -> bytes:
-    return BATCH_HEADER.pack(VERSION, KIND_RULES, 0, len(records)) + b"".join(records)
+    return pack_batch(b"".join(records), KIND_RULES)

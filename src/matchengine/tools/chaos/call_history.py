@@ -9,7 +9,7 @@ from typing import Final, TypeAlias, cast
 
 import msgspec
 
-from matchengine.exchange.layout import COMMAND, TERMS
+from matchengine.exchange.codec import Attributes, CommandRecord, pack_setting
 from matchengine.exchange.types import (
     FLOATING,
     CommandType,
@@ -30,10 +30,12 @@ TICK_SIZE: Final = "0.01"
 LOT_SIZE: Final = "1"
 #: For DAY orders and those for the closing auction, the time is midnight.
 _ENDING: Final = (TimeInForce.DAY, TimeInForce.GTD, TimeInForce.AT_THE_CLOSE)
+#: What a BookCommand has in common with the codec's.
+_SAME_FIELDS: Final = frozenset(CommandRecord.__struct_fields__) - {"instrument", "invalid", "attributes"}
 
 
 class BookCommand(msgspec.Struct, frozen=True, gc=False):
-    """One command in ticks and lots; :mod:`matchengine.exchange.layout` describes the fields."""
+    """One command in ticks and lots; :mod:`matchengine.exchange.codec` describes the fields."""
 
     type: CommandType
     account: int
@@ -64,13 +66,21 @@ class BookCommand(msgspec.Struct, frozen=True, gc=False):
 
     def records(self, instrument: int) -> bytes:
         """The packed records, equal to the service's translation of :meth:`message`."""
-        pegged = (self.trail, self.peg, self.peg_offset)
-        terms = (*pegged, self.stop, self.display, self.min_quantity, self.expire_time, self.partner)
-        return (TERMS.pack(CommandType.TERMS, *terms) if any(terms) else b"") + COMMAND.pack(
-            *(self.type, self.side, self.ord_type | self.time_in_force << 4, self.flags),
-            *(0 if self.type == CommandType.CANCEL else instrument, self.account, 0),
-            *(self.cl_ord_id, self.orig_cl_ord_id, self.price, self.quantity),
+        attributes = Attributes(
+            trail=self.trail,
+            peg=self.peg,
+            peg_offset=self.peg_offset,
+            stop_price=self.stop,
+            display_quantity=self.display,
+            min_quantity=self.min_quantity,
+            expire_time=self.expire_time,
+            oco_leg=self.partner,
         )
+        return CommandRecord(
+            **{field: getattr(self, field) for field in _SAME_FIELDS},
+            instrument=0 if self.type == CommandType.CANCEL else instrument,
+            attributes=None if attributes == Attributes() else attributes,
+        ).pack()
 
     def message(self, symbol: str) -> pb.Command:
         """The typed message, with decimal strings."""
@@ -146,8 +156,7 @@ class Setting(msgspec.Struct, frozen=True, gc=False, tag=True):
         """The packed records: a new PRICE_STEP comes behind one that removes the old steps."""
         kind = CommandType.SET_RULE if isinstance(self.name, Rule) else CommandType.SET_LIMIT
         values = [0, self.value] if self.name is Rule.PRICE_STEP and self.value else [self.value]
-        place = (instrument, self.account, 0, 0, 0)
-        return b"".join(COMMAND.pack(kind, self.name, 0, 0, *place, value, 0) for value in values)
+        return b"".join(pack_setting(kind, self.name, value, instrument, self.account) for value in values)
 
 
 class Lapse(msgspec.Struct, frozen=True, gc=False, tag=True):

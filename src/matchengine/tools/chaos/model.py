@@ -6,16 +6,17 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    Definition,
+    ReportRecord,
+    pack_batch,
+    pack_definition,
+    unpack_reports,
+)
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
-    KIND_INSTRUMENT,
     KIND_ORDERS,
     KIND_RULES,
-    REPORT,
-    VERSION,
 )
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.reference_records import ReferenceOrder
@@ -103,7 +104,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 Act: TypeAlias = Submit | Setting | Lapse | Expiry
 
 _NUMBER: Final = 1
-_DEFINITION: Final = Instrument(_NUMBER, "X", PRICE_DECIMALS, 0, 1, 1).pack()
+_DEFINITION: Final = pack_definition(Definition(b"X", PRICE_DECIMALS, 0, 1, 1))
 _REASONS: Final = {int(reason): "" if reason is Reason.NONE else reason.name for reason in Reason}
 _REMEMBERED: Final = 100_000
 _OWN: Final = ("turn", "age", "is_top", "partner")
@@ -159,7 +160,7 @@ def _execute(state: Book, call: Act) -> Change:
     else:
         kind, records = KIND_ORDERS, b"".join(command.records(_NUMBER) for command in call.commands)
         time = call.time
-    answer = engine.execute(BATCH_HEADER.pack(VERSION, kind, 0, len(records) // COMMAND.size) + records, time)
+    answer = engine.execute(pack_batch(records, kind), time)
     told = [*_told(engine.take_notices()), *_told(b"".join(engine.reports))]
     if isinstance(call, Lapse):
         told.pop()  # the last one counts the orders of all instruments, and belongs to none
@@ -167,7 +168,7 @@ def _execute(state: Book, call: Act) -> Change:
     if isinstance(call, Submit):
         # Time never goes back, so the calls are executed in the order of their times.
         is_in_order = engine.time == call.time
-        result = _told(answer[ANSWER_HEADER.size :]) if is_in_order else CallRefused("it is later at the exchange")
+        result = _told(answer[ANSWER_HEADER_BYTES:]) if is_in_order else CallRefused("it is later at the exchange")
     after = _book(engine)
     # Otherwise calls without an answer would seem to have an effect, and each would double the search.
     if msgspec.structs.replace(after, time=state.time) == state:
@@ -178,7 +179,7 @@ def _execute(state: Book, call: Act) -> Change:
 def _engine(state: Book) -> ReferenceEngine:
     """An exchange in this state."""
     engine = ReferenceEngine()
-    engine.execute(BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + _DEFINITION, state.time)
+    engine.execute(_DEFINITION, state.time)
     engine.last_prices[_NUMBER] = state.last_price
     engine.rules.values = {(_NUMBER, Rule.POSITIONS): 1, **dict(state.rules)}
     engine.rules.steps = {_NUMBER: list(state.steps)} if state.steps else {}
@@ -230,14 +231,13 @@ def _open(order: ReferenceOrder, turns: list[int], ages: list[int], tops: list[i
 
 
 def _told(reports: bytes) -> tuple[Told, ...]:
-    return tuple(_report(fields) for fields in REPORT.iter_unpack(reports))
+    return tuple(map(_report, unpack_reports(reports)))
 
 
-def _report(fields: tuple[int, ...]) -> Told:
-    exec_type, ord_status, side, reason, command, _, account, _, cl_ord_id, orig, _ = fields[:11]
-    price, last_px, last_qty, leaves, cum = fields[11:]
-    head = (exec_type, ord_status, side, _REASONS[reason], command, account, cl_ord_id, orig)
-    return (*head, price, last_px, last_qty, leaves, cum)
+def _report(report: ReportRecord) -> Told:
+    head = (report.exec_type, report.ord_status, report.side, _REASONS[report.reason], report.command, report.account)
+    amounts = (report.price, report.last_px, report.last_qty, report.leaves_qty, report.cum_qty)
+    return (*head, report.cl_ord_id, report.orig_cl_ord_id, *amounts)
 
 
 def _depth(state: Book, levels: int) -> tuple[DepthLevels, DepthLevels]:

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
+from matchengine.exchange.codec import CommandRecord, ReportRecord, pack_batch, unpack_answer
 from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdType, Reason, Side, TimeInForce
 
 #: Fewer commands would not be enough for the makers to follow the price.
@@ -28,8 +28,6 @@ _TURNS_PER_S: Final = 50
 _SPREAD: Final = 2e-4
 #: The value stays between a hundredth of the first price and a hundred times as much.
 _RANGE: Final = 100
-_LIMIT: Final = OrdType.LIMIT | TimeInForce.GTC << 4
-_MARKET: Final = OrdType.MARKET | TimeInForce.IOC << 4
 _REPLACE: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
 _BID, _ASK = 1, 2
 
@@ -84,32 +82,42 @@ class Agent(ABC):
     def act(self, view: _View, chance: random.Random) -> Iterable[bytes]:
         """Its next commands."""
 
-    def take(self, report: tuple[int, ...]) -> None:
+    def take(self, report: ReportRecord) -> None:
         """Note a report about one of its orders."""
-        exec_type, side, cl_ord_id, orig_cl_ord_id = report[0], report[2], report[8], report[9]
-        if exec_type == ExecType.TRADE:
-            lots = report[13] if side == Side.BUY else -report[13]
+        if report.exec_type == ExecType.TRADE:
+            lots = report.last_qty if report.side == Side.BUY else -report.last_qty
             self.position += lots
-            self.cash -= lots * report[12]
-        if exec_type == ExecType.CANCEL_REJECTED:
+            self.cash -= lots * report.last_px
+        if report.exec_type == ExecType.CANCEL_REJECTED:
             # Somebody else has traded with the order, or another session has cancelled it.
-            self._open.pop(orig_cl_ord_id, None)
-        elif report[14]:
-            self._open[cl_ord_id] = (report[11], report[14])
+            self._open.pop(report.orig_cl_ord_id, None)
+        elif report.leaves_qty:
+            self._open[report.cl_ord_id] = (report.price, report.leaves_qty)
         else:
-            self._open.pop(cl_ord_id, None)
+            self._open.pop(report.cl_ord_id, None)
 
     def _order(self, cl_ord_id: int, side: Side, lots: int, price: int = 0) -> bytes:
         """A new order; without a price, a market order."""
-        how = _LIMIT if price else _MARKET
-        return COMMAND.pack(CommandType.NEW, side, how, 0, self._instrument, self.account, 0, cl_ord_id, 0, price, lots)
+        return CommandRecord(
+            CommandType.NEW,
+            side=side,
+            ord_type=OrdType.LIMIT if price else OrdType.MARKET,
+            time_in_force=TimeInForce.GTC if price else TimeInForce.IOC,
+            instrument=self._instrument,
+            account=self.account,
+            cl_ord_id=cl_ord_id,
+            price=price,
+            quantity=lots,
+        ).pack()
 
-    def _change(self, kind: CommandType, cl_ord_id: int, flags: int = 0, price: int = 0, lots: int = 0) -> bytes:
-        return COMMAND.pack(kind, 0, 0, flags, 0, self.account, 0, 0, cl_ord_id, price, lots)
+    def _change(self, kind: CommandType, target: int, flags: int = 0, price: int = 0, lots: int = 0) -> bytes:
+        return CommandRecord(
+            kind, flags=flags, account=self.account, orig_cl_ord_id=target, price=price, quantity=lots
+        ).pack()
 
     def leave(self) -> bytes:
         """The command that cancels all its orders."""
-        return COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, self._instrument, self.account, 0, 0, 0, 0, 0)
+        return CommandRecord(CommandType.CANCEL_ALL, instrument=self._instrument, account=self.account).pack()
 
 
 class Maker(Agent):
@@ -215,22 +223,22 @@ class Agents:
         commands = [command for agent in self._acting for command in agent.act(view, chance)]
         noise = self._noise.act(view, chance)
         commands += [next(noise) for _ in range(settings.commands - len(commands))]
-        return _batch(commands)
+        return pack_batch(b"".join(commands))
 
     def leave(self) -> bytes:
         """A batch that cancels the orders of all agents."""
-        return _batch([agent.leave() for agent in self.all])
+        return pack_batch(b"".join(agent.leave() for agent in self.all))
 
     def take(self, answer: bytes) -> None:
         """Note the reports of a packed answer."""
         trade_id = 0
-        for report in REPORT.iter_unpack(memoryview(answer)[ANSWER_HEADER.size :]):
-            if report[0] == ExecType.REJECTED:
-                self.rejected[Reason(report[3]).name] += 1
-            elif report[0] == ExecType.TRADE and report[10] != trade_id:  # the maker's report has the same number
-                trade_id = report[10]
-                self._note(report[12], report[13])
-            agent = self._by_account.get(report[6])
+        for report in unpack_answer(answer):
+            if report.exec_type == ExecType.REJECTED:
+                self.rejected[Reason(report.reason).name] += 1
+            elif report.exec_type == ExecType.TRADE and report.trade_id != trade_id:  # the maker's has the same id
+                trade_id = report.trade_id
+                self._note(report.last_px, report.last_qty)
+            agent = self._by_account.get(report.account)
             if agent is not None:
                 agent.take(report)
 
@@ -239,7 +247,3 @@ class Agents:
         self.lowest, self.highest = min(self.lowest, price), max(self.highest, price)
         self.trades += 1
         self.lots += lots
-
-
-def _batch(commands: list[bytes]) -> bytes:
-    return BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, len(commands)) + b"".join(commands)

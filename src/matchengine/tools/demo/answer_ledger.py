@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from matchengine.exchange.layout import ANSWER_HEADER, REPORT
+from matchengine.exchange.codec import ReportRecord, unpack_answer
 from matchengine.exchange.types import ExecType, Side
 
 #: Number of open orders and open quantity by (side, price in ticks).
@@ -42,11 +42,11 @@ class AnswerLedger:
 
     def take(self, packed: bytes) -> None:
         """Book one answer."""
-        for report in REPORT.iter_unpack(memoryview(packed)[ANSWER_HEADER.size :]):
-            exec_type, order_id = report[0], report[7]
+        for report in unpack_answer(packed):
+            exec_type, order_id = report.exec_type, report.order_id
             if exec_type == ExecType.NEW:
                 self._orders[order_id] += 1
-                self._open[order_id] = (report[2], report[11], report[14])
+                self._open[order_id] = (report.side, report.price, report.leaves_qty)
             elif exec_type == ExecType.TRADE:
                 self._trade(order_id, report)
             elif exec_type == ExecType.CANCELED:
@@ -59,17 +59,17 @@ class AnswerLedger:
         trades = _numbering(self._trade_reports, next_trade_id, 2)
         return LedgerVerdict(book.lost + orders.lost + trades.lost, book.doubled + orders.doubled + trades.doubled)
 
-    def _trade(self, order_id: int, report: tuple[int, ...]) -> None:
-        trade_id = report[10]
+    def _trade(self, order_id: int, report: ReportRecord) -> None:
+        trade_id = report.trade_id
         self._trade_reports[trade_id] += 1
         if self._trade_reports[trade_id] == 1:
             self.trades += 1
-            self.recent.appendleft(LedgerTrade(report[2], report[12], report[13]))
-        if not report[14]:
+            self.recent.appendleft(LedgerTrade(report.side, report.last_px, report.last_qty))
+        if not report.leaves_qty:
             self._open.pop(order_id, None)
         elif order_id in self._open:
             side, price, _ = self._open[order_id]
-            self._open[order_id] = (side, price, report[14])
+            self._open[order_id] = (side, price, report.leaves_qty)
 
     def _levels(self) -> LedgerLevels:
         levels: LedgerLevels = {}

@@ -16,7 +16,7 @@ from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import ClusterError
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
+from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.replication.client.server_role import MemberRole, role_of
@@ -241,8 +241,6 @@ _WIDTH_TICKS: Final = 12
 _LIFE_COMMANDS: Final = (50, 1500)
 _CROSSING: Final = 0.12
 _IOC: Final = 0.08
-_GTC_LIMIT: Final = OrdType.LIMIT | TimeInForce.GTC << 4
-_IOC_LIMIT: Final = OrdType.LIMIT | TimeInForce.IOC << 4
 
 
 class OrderFlow:
@@ -262,27 +260,33 @@ class OrderFlow:
 
     def batch(self, count: int) -> bytes:
         """The next ``count`` commands."""
-        records = [self._command() for _ in range(count)]
-        return BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count) + b"".join(records)
+        return pack_batch(b"".join([self._command().pack() for _ in range(count)]))
 
-    def _command(self) -> bytes:
+    def _command(self) -> CommandRecord:
         self._commands += 1
         if self._cancels and self._cancels[0][0] <= self._commands:
             _, cl_ord_id = heapq.heappop(self._cancels)
-            return COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 0, ACCOUNT, 0, 0, cl_ord_id, 0, 0)
+            return CommandRecord(CommandType.CANCEL, account=ACCOUNT, orig_cl_ord_id=cl_ord_id)
         return self._new_order()
 
-    def _new_order(self) -> bytes:
+    def _new_order(self) -> CommandRecord:
         chance = self._random
         self._mid = max(_LOWEST_MID, self._mid + chance.choice((-1, 0, 0, 0, 1)))
         side = chance.choice((Side.BUY, Side.SELL))
         away = -chance.randint(0, 3) if chance.random() < _CROSSING else chance.randint(1, _WIDTH_TICKS)
         price = self._mid - away if side is Side.BUY else self._mid + away
         self._last_id += 1
-        how = _IOC_LIMIT if chance.random() < _IOC else _GTC_LIMIT
-        if how == _GTC_LIMIT:
+        time_in_force = TimeInForce.IOC if chance.random() < _IOC else TimeInForce.GTC
+        if time_in_force == TimeInForce.GTC:
             heapq.heappush(self._cancels, (self._commands + chance.randint(*_LIFE_COMMANDS), self._last_id))
-        quantity = chance.randint(1, 100)
-        return COMMAND.pack(
-            CommandType.NEW, side, how, 0, self._instrument, ACCOUNT, 0, self._last_id, 0, price, quantity
+        return CommandRecord(
+            CommandType.NEW,
+            side=side,
+            ord_type=OrdType.LIMIT,
+            time_in_force=time_in_force,
+            instrument=self._instrument,
+            account=ACCOUNT,
+            cl_ord_id=self._last_id,
+            price=price,
+            quantity=chance.randint(1, 100),
         )

@@ -22,11 +22,10 @@ from matchengine.exchange.types import (
     Reason,
     Side,
 )
-from matchengine.tools.replay.packed_commands import MAX_UINT64, cancel, limit_order, reenter
 from matchengine.tools.replay.recorded_answers import RecordedAnswer, reports_of
 from matchengine.tools.replay.reports_file import ReportsFile
 from matchengine.tools.replay.source import read_recording
-from matchengine.tools.replay.workload import ReplayWorkload
+from matchengine.tools.replay.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
 
 MAGIC: Final = 0x4D4542575F303031
 VERSION: Final = 1
@@ -116,7 +115,7 @@ def _command(record: _Record) -> bytes:
     """The packed command."""
     kind, side, ioc, _, quantity, _, order_id, price, _ = record
     if kind == _NEW:
-        return limit_order(order_id, _SIDES[side], price, quantity, ioc=bool(ioc))
+        return new_order(order_id, _SIDES[side], price, quantity, ioc=bool(ioc))
     if kind == _CANCEL:
         return cancel(order_id)
     return reenter(order_id, price, quantity)
@@ -134,24 +133,24 @@ def report_lines(recording: FlashRecording, answers: Iterable[RecordedAnswer]) -
     for command, report in reports_of(answers):
         if held and command != held_command:
             yield held.pop()
-        seq, exec_type = sequences[command], report[0]
+        seq, exec_type = sequences[command], report.exec_type
         if exec_type == ExecType.TRADE:
             if taker:
-                yield f"1,{seq},{report[12]},{report[13]},{report[8] - 1},{taker - 1}"
+                yield f"1,{seq},{report.last_px},{report.last_qty},{report.cl_ord_id - 1},{taker - 1}"
                 taker = 0
             else:
-                taker = report[8]
+                taker = report.cl_ord_id
         elif exec_type == ExecType.NEW:
-            yield f"0,{seq},{report[2] - 1},{report[8] - 1},{report[11]},{report[14]}"
+            yield f"0,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price},{report.leaves_qty}"
         elif exec_type == ExecType.CANCELED:
-            yield f"2,{seq},{report[2] - 1},{report[8] - 1},{report[11]}"
+            yield f"2,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price}"
         elif exec_type == ExecType.REPLACED:
-            held.append(f"3,{seq},{report[2] - 1},{report[8] - 1},{report[11]},{report[14]}")
+            held.append(f"3,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price},{report.leaves_qty}")
             held_command = command
         elif exec_type == ExecType.CANCEL_REJECTED:
-            yield f"{4 if types[command] == _CANCEL else 5},{seq},{report[9] - 1 & MAX_UINT64}"
+            yield f"{4 if types[command] == _CANCEL else 5},{seq},{report.orig_cl_ord_id - 1 & MAX_UINT64}"
         else:
-            raise InputError(f"seq {seq}: rejected ({Reason(report[3]).name}); the format has no line for this")
+            raise InputError(f"seq {seq}: rejected ({Reason(report.reason).name}); the format has no line for this")
     yield from held
 
 

@@ -23,12 +23,11 @@ from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.tools.replay.lobster_day import translate
 from matchengine.tools.replay.lobster_files import MAX_LEVELS, find_files
-from matchengine.tools.replay.packed_commands import MAX_UINT64, cancel, limit_order, reduce
 from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
 from matchengine.tools.replay.reports_file import ReportsFile
 from matchengine.tools.replay.source import find_file
 from matchengine.tools.replay.table_reader import TableReader, column_key, one_of, optional
-from matchengine.tools.replay.workload import BookRow, ReplayWorkload
+from matchengine.tools.replay.workload import MAX_UINT64, BookRow, ReplayWorkload, cancel, new_order, reduce
 
 PRICE_DECIMALS: Final = 4
 
@@ -99,7 +98,7 @@ def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[i
         elif not price:
             raise table.error(f"{kind} needs a price above 0")
         else:
-            commands.append(limit_order(order_id, _SIDES[side], price, quantity, ioc=kind == "IOC"))
+            commands.append(new_order(order_id, _SIDES[side], price, quantity, ioc=kind == "IOC"))
     return sequences, b"".join(commands)
 
 

@@ -29,8 +29,7 @@ from matchengine.tools.replay.lobster_files import (
     MessageKind,
     read_messages,
 )
-from matchengine.tools.replay.packed_commands import cancel, limit_order, reduce
-from matchengine.tools.replay.workload import BookRow
+from matchengine.tools.replay.workload import BookRow, cancel, new_order, reduce
 
 #: Messages between two comparisons of the book, each of which waits for all answers.
 _COMPARE_EVERY: Final = 32
@@ -165,7 +164,7 @@ class _Translator:
 
     def _submit(self, line: int, known: _KnownSide, rank: int, order_id: int, quantity: int) -> None:
         known.add(rank, order_id, quantity)
-        self._emit(line, limit_order(order_id, known.side, abs(rank), quantity, ioc=False))
+        self._emit(line, new_order(order_id, known.side, abs(rank), quantity, ioc=False))
 
     def _withdraw(self, line: int, known: _KnownSide, rank: int, order_id: int, quantity: int) -> None:
         if order_id in known.queues.get(rank, ()):
@@ -189,7 +188,7 @@ class _Translator:
             known.take(event.rank, event.order_id, event.quantity)
             self._trades.append((line, taker, event.order_id, abs(event.rank), event.quantity))
         side = Side.BUY if known.side is Side.SELL else Side.SELL
-        self._emit(line, limit_order(taker, side, abs(events[-1].rank), quantity, ioc=True))
+        self._emit(line, new_order(taker, side, abs(events[-1].rank), quantity, ioc=True))
         return True
 
     def _new_id(self) -> int:

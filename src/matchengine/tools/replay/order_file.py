@@ -12,10 +12,9 @@ from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.exchange.decimals import format_units
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.types import MAX_INT64, Side
-from matchengine.tools.replay.packed_commands import MAX_UINT64, cancel, limit_order, market_order, reduce, reenter
 from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
 from matchengine.tools.replay.table_reader import TableReader, one_of, optional
-from matchengine.tools.replay.workload import ReplayWorkload
+from matchengine.tools.replay.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reduce, reenter
 
 COLUMNS: Final = ("action", "cl_ord_id", "side", "price", "quantity", "time_in_force")
 #: Columns that a file may have as well.
@@ -128,8 +127,8 @@ def _packed(action: str, order_id: int, side: str, price: int | None, quantity: 
     if action == "reduce":
         return reduce(order_id, quantity)
     if price is None:
-        return market_order(order_id, _SIDES[side], quantity)
-    return limit_order(order_id, _SIDES[side], price, quantity, ioc=how == "ioc")
+        return new_order(order_id, _SIDES[side], None, quantity, ioc=True)
+    return new_order(order_id, _SIDES[side], price, quantity, ioc=how == "ioc")
 
 
 def order_trades(

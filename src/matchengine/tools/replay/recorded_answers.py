@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.layout import ANSWER_HEADER, KIND_ORDERS, REPORT, VERSION
+from matchengine.exchange.codec import ReportRecord, unpack_answer
 from matchengine.exchange.types import ExecType, Reason
 
 
@@ -23,29 +23,21 @@ class RecordedAnswer(msgspec.Struct, frozen=True, gc=False):
     packed: bytes
 
 
-def reports_of(answers: Iterable[RecordedAnswer]) -> Iterator[tuple[int, tuple[int, ...]]]:
+def reports_of(answers: Iterable[RecordedAnswer]) -> Iterator[tuple[int, ReportRecord]]:
     """All reports in execution order, each with the position of its message."""
     for answer in answers:
-        packed, start = answer.packed, answer.start
-        _check(packed)
-        for report in REPORT.iter_unpack(memoryview(packed)[ANSWER_HEADER.size :]):
-            yield start + report[4], report
+        try:
+            reports = unpack_answer(answer.packed)
+        except ValueError as error:
+            raise AnswerError(str(error)) from error
+        for report in reports:
+            yield answer.start + report.command, report
 
 
 def rejections_of(answers: Iterable[RecordedAnswer]) -> dict[str, int]:
     """How many commands were rejected, by reason."""
     kinds = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
-    return dict(Counter(Reason(report[3]).name for _, report in reports_of(answers) if report[0] in kinds))
-
-
-def _check(packed: bytes) -> None:
-    if len(packed) < ANSWER_HEADER.size:
-        raise AnswerError(f"answer: {len(packed)} bytes are too few for the header of {ANSWER_HEADER.size}")
-    version, kind, _, count, _ = ANSWER_HEADER.unpack_from(packed)
-    if (version, kind) != (VERSION, KIND_ORDERS):
-        raise AnswerError(f"answer: version {version}, kind {kind} is not version {VERSION}, kind {KIND_ORDERS}")
-    if len(packed) != ANSWER_HEADER.size + count * REPORT.size:
-        raise AnswerError(f"answer: {len(packed)} bytes do not hold {count} reports of {REPORT.size}")
+    return dict(Counter(Reason(report.reason).name for _, report in reports_of(answers) if report.exec_type in kinds))
 
 
 class RecordedTrade(msgspec.Struct, frozen=True, gc=False):
@@ -60,14 +52,14 @@ class RecordedTrade(msgspec.Struct, frozen=True, gc=False):
 
 def trades_of(answers: Iterable[RecordedAnswer]) -> Iterator[RecordedTrade]:
     """All fills, from pairs of reports with the same trade id: the taker's, then the maker's."""
-    taker: tuple[int, ...] | None = None
+    taker: ReportRecord | None = None
     for command, report in reports_of(answers):
-        if report[0] != ExecType.TRADE:
+        if report.exec_type != ExecType.TRADE:
             continue
         if taker is None:
             taker = report
-        elif taker[10] != report[10]:
-            raise AnswerError(f"answer: trade {taker[10]} has no maker's report")
+        elif taker.trade_id != report.trade_id:
+            raise AnswerError(f"answer: trade {taker.trade_id} has no maker's report")
         else:
-            yield RecordedTrade(command, taker[8], report[8], report[12], report[13])
+            yield RecordedTrade(command, taker.cl_ord_id, report.cl_ord_id, report.last_px, report.last_qty)
             taker = None

@@ -1,18 +1,19 @@
-"""A translated recording: the commands to send, and the expected books."""
+"""A translated recording: the commands to send, and the expected books.
+
+All commands are for one account and one instrument.  The client order id is the recorded id plus one, because 0 is not
+valid.  The largest 64-bit id wraps to 0, and commands that name it are rejected.
+"""
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
-from matchengine.exchange.layout import (
-    BATCH_HEADER,
-    COMMAND,
-    INSTRUMENT,
-    KIND_INSTRUMENT,
-    KIND_ORDERS,
-    VERSION,
-)
+from matchengine.exchange.codec import COMMAND_BYTES, CommandRecord, Definition, pack_batch, pack_definition
+from matchengine.exchange.types import CommandType, OrderFlag, OrdType, Side, TimeInForce
 
+MAX_UINT64: Final = 2**64 - 1
 ACCOUNT = 1
 #: The first instrument of a new cluster gets this number.
 INSTRUMENT_NUMBER = 1
@@ -42,7 +43,7 @@ class ReplayWorkload(msgspec.Struct, frozen=True):
     @property
     def messages(self) -> int:
         """Number of messages."""
-        return len(self.commands) // COMMAND.size
+        return len(self.commands) // COMMAND_BYTES
 
     @property
     def levels(self) -> int:
@@ -51,10 +52,47 @@ class ReplayWorkload(msgspec.Struct, frozen=True):
 
     def instrument_batch(self) -> bytes:
         """The packed batch that creates the instrument: tick and lot are one unit of the last decimal."""
-        definition = INSTRUMENT.pack(self.price_decimals, self.quantity_decimals, len(self.symbol), 0, 1, 1)
-        return BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + definition + self.symbol.encode()
+        return pack_definition(Definition(self.symbol.encode(), self.price_decimals, self.quantity_decimals, 1, 1))
 
     def batch(self, start: int, end: int) -> bytes:
         """The packed batch of the messages from ``start`` to ``end``, exclusive."""
-        body = self.commands[start * COMMAND.size : end * COMMAND.size]
-        return BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, end - start) + body
+        return pack_batch(self.commands[start * COMMAND_BYTES : end * COMMAND_BYTES])
+
+
+def new_order(order_id: int, side: Side, price: int | None, quantity: int, *, ioc: bool) -> bytes:
+    """A recorded order; without a price, a market order."""
+    return CommandRecord(
+        CommandType.NEW,
+        side=side,
+        ord_type=OrdType.MARKET if price is None else OrdType.LIMIT,
+        time_in_force=TimeInForce.IOC if ioc else TimeInForce.GTC,
+        instrument=INSTRUMENT_NUMBER,
+        account=ACCOUNT,
+        cl_ord_id=order_id + 1,
+        price=price or 0,
+        quantity=quantity,
+    ).pack()
+
+
+def cancel(order_id: int) -> bytes:
+    """Cancel an order."""
+    return _amend(CommandType.CANCEL, order_id)
+
+
+def reduce(order_id: int, quantity: int) -> bytes:
+    """Reduce an order by ``quantity``; it keeps its place in the queue."""
+    return _amend(CommandType.REDUCE, order_id, quantity=quantity)
+
+
+def reenter(order_id: int, price: int | None, quantity: int | None) -> bytes:
+    """Re-insert an order with ``quantity`` open, at the end of the queue.  None leaves a value as it is."""
+    flags = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
+    flags |= OrderFlag.KEEP_PRICE * (price is None) | OrderFlag.KEEP_QUANTITY * (quantity is None)
+    return _amend(CommandType.REPLACE, order_id, flags, price or 0, quantity or 0)
+
+
+def _amend(kind: CommandType, order_id: int, flags: int = 0, price: int = 0, quantity: int = 0) -> bytes:
+    target = order_id + 1 & MAX_UINT64
+    return CommandRecord(
+        kind, flags=flags, account=ACCOUNT, orig_cl_ord_id=target, price=price, quantity=quantity
+    ).pack()

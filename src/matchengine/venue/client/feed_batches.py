@@ -6,13 +6,13 @@ together raise ValueError.
 
 from __future__ import annotations
 
-import struct
 from bisect import bisect_right
 from collections.abc import Sequence
 from functools import cached_property
 
+from matchengine.exchange.codec import REPORT_BYTES, unpack_reports
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.layout import REPORT, TRADE
+from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport, ReportNames, TradeRow, fill_in_report, report_rows, trade_rows
 
@@ -59,7 +59,7 @@ class ReportBatch:
     def count(self) -> int:
         """The number of reports; it does not translate them."""
         response = self._response
-        return len(response.reports) + sum(len(part.records) for part in response.packed.parts) // REPORT.size
+        return len(response.reports) + sum(len(part.records) for part in response.packed.parts) // REPORT_BYTES
 
     @property
     def reports(self) -> Sequence[pb.Report]:
@@ -68,7 +68,7 @@ class ReportBatch:
         if response.HasField("packed"):
             try:
                 _add_reports(response, response.packed)
-            except (struct.error, LookupError) as error:
+            except (ValueError, LookupError) as error:
                 raise ValueError(f"packed: the reports do not fit their texts and positions: {error!r}") from error
             response.ClearField("packed")
         return response.reports
@@ -81,7 +81,7 @@ class ReportBatch:
         packed = self._response.packed
         try:
             return [*typed, *report_rows(packed.parts, map(_instrument, packed.instruments), _texts(packed))]
-        except (struct.error, LookupError) as error:
+        except (ValueError, LookupError) as error:
             raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 
 
@@ -90,8 +90,8 @@ def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None
     names, add = ReportNames(instruments.get, lambda _account, number: texts[number]), response.reports.add
     for part in packed.parts:
         index, time = part.index, part.exchange_time
-        for fields in REPORT.iter_unpack(part.records):
-            fill_in_report(add(index=index, exchange_time=time), fields, names)
+        for report in unpack_reports(part.records):
+            fill_in_report(add(index=index, exchange_time=time), report, names)
     for place, position in packed.positions.items():
         response.reports[place].position = position
 

@@ -16,12 +16,13 @@ from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
-from matchengine.exchange.layout import COMMAND, MAX_BATCH_BYTES
+from matchengine.exchange.codec import COMMAND_BYTES
+from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.replication.client.session import ClientSession
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Some commands take two records and a text.  The numbers of a gateway's session take less, and so does a trader.
-_MOST_BYTES: Final = 2 * COMMAND.size + len(pack_text(0, MAX_TEXT_ID * "x"))
+_MOST_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "x"))
 #: Commands of one batch, together with one session.
 MOST_COMMANDS: Final = MAX_BATCH_BYTES // _MOST_BYTES - 1
 #: The client can read one answer while the cluster executes another batch.

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import grpc
 
-from matchengine.exchange.layout import ANSWER_HEADER
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header
 from matchengine.replication.auth.identity import ANY_NODE
 from matchengine.replication.client.command_queue import TIMEOUT_S
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
@@ -146,6 +146,6 @@ def _submitted(reports: ReportsFrame) -> SubmitResponse:
         position=reports.position,
         more=reports.more,
     )
-    if not reports.position and len(reports.packed) >= ANSWER_HEADER.size:
-        response.exchange_time = ANSWER_HEADER.unpack_from(reports.packed)[4]
+    if not reports.position and len(reports.packed) >= ANSWER_HEADER_BYTES:
+        response.exchange_time = answer_header(reports.packed).exchange_time
     return response

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from matchengine.exchange.codec import REPORT_BYTES, exec_types
 from matchengine.exchange.kernel.find_report import find_last_report, find_trade
-from matchengine.exchange.layout import REPORT
 from matchengine.exchange.matching_engine import TWO_32, TWO_64, signed
 from matchengine.exchange.types import ExecType
 from matchengine.util.answers import pieces
@@ -47,12 +47,12 @@ def read_page(feed: Feed, first: int, most: int, *, only_trades: bool) -> Genera
     looked = 0
     while spans := feed.since(sequence, _SOME_BYTES):
         for span, data in pieces_behind(spans, sequence):
-            for place in trades_in(data) if only_trades else range(len(data) // REPORT.size):
-                report = data[place * REPORT.size : (place + 1) * REPORT.size]
+            for place in trades_in(data) if only_trades else range(len(data) // REPORT_BYTES):
+                report = data[place * REPORT_BYTES : (place + 1) * REPORT_BYTES]
                 found.append(StoredReport(sequence + place + 1, span.index, span.time, report))
                 if len(found) == most:
                     return Page(found, sequence + place + 2)
-            count = len(data) // REPORT.size
+            count = len(data) // REPORT_BYTES
             sequence += count
             looked += count
             if looked >= REPORTS_PER_PIECE:
@@ -67,7 +67,7 @@ def reports_of_trade(history: History, trade_id: int) -> Generator[None, None, l
     while position >= history.begin:
         batch = history[position]
         found = [
-            StoredReport(0, batch.index, batch.time, chunk[at : at + REPORT.size])
+            StoredReport(0, batch.index, batch.time, chunk[at : at + REPORT_BYTES])
             for chunk, start in reports_of(batch)
             for at in _trade_in(chunk, start, trade_id)
         ]
@@ -83,13 +83,11 @@ def reports_of_trade(history: History, trade_id: int) -> Generator[None, None, l
 def _trade_in(chunk: bytes, start: int, trade_id: int) -> Iterator[int]:
     while (at := find_trade(chunk, start, trade_id)) >= 0:
         yield at
-        start = at + REPORT.size
+        start = at + REPORT_BYTES
 
 
 # --- finished orders -----------------------------------------------------------------------
 # What became of an order that is no longer open.
-
-#: Batches that are searched without a pause.
 
 
 def last_report(
@@ -105,7 +103,7 @@ def last_report(
         for chunk, start in reversed(list(reports_of(history[position]))):
             at = find_last_report(chunk, start, *name)
             if at >= 0:
-                return chunk[at : at + REPORT.size]
+                return chunk[at : at + REPORT_BYTES]
         position -= 1
         searched += 1
         if searched % _BATCHES == 0:
@@ -124,14 +122,14 @@ _TRADE: Final = bytes([ExecType.TRADE])
 def pieces_behind(spans: list[Span], sequence: int) -> Iterator[tuple[Span, bytes]]:
     """The reports of an account's spans behind a sequence, in pieces, each with its span."""
     for span in spans:
-        start = max(sequence - span.previous, 0) * REPORT.size
-        for data in pieces(span.records, REPORTS_PER_PIECE * REPORT.size, start):
+        start = max(sequence - span.previous, 0) * REPORT_BYTES
+        for data in pieces(span.records, REPORTS_PER_PIECE * REPORT_BYTES, start):
             yield span, data
 
 
 def trades_in(reports: bytes) -> Iterator[int]:
     """Which of some packed reports are about trades, counted from 0."""
-    types = reports[:: REPORT.size]
+    types = exec_types(reports)
     place = types.find(_TRADE)
     while place >= 0:
         yield place

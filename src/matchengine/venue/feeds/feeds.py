@@ -8,8 +8,9 @@ from collections.abc import Generator, Iterator
 from itertools import starmap
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.kernel.record_splitter import RecordSplitter
-from matchengine.exchange.layout import BOOK_UPDATE, REPORT
+from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.venue.feeds.feed import Feed, Records
 from matchengine.venue.feeds.history import HISTORY_BYTES, AppliedBatch, reports_of
 
@@ -194,7 +195,7 @@ class Feeds(ABC):
         # Copying thousands of records would cost more than all else here, and subscribers may never read them.  A
         # feed must not keep a batch of which it has only a small part, though.
         size = batch.size
-        if len(counts) == 1 and size <= min(_LARGE, 2 * REPORT.size * sum(counts.values())):
+        if len(counts) == 1 and size <= min(_LARGE, 2 * REPORT_BYTES * sum(counts.values())):
             return {number: (count, batch) for number, count in counts.items()}
         records = defaultdict[int, list[bytes]](list)
         if counts:
@@ -225,7 +226,7 @@ class BookFeeds(Feeds):
 class AccountFeeds(Feeds):
     """The reports of accounts."""
 
-    _record_bytes = REPORT.size
+    _record_bytes = REPORT_BYTES
 
     def _sequence_of(self, number: int) -> int:
         return self._engine.account_sequence(number)

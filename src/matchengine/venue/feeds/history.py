@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.exchange.layout import ANSWER_HEADER
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES
 
 #: What a batch costs beside its bytes, roughly.
 _OVERHEAD: Final = 400
@@ -41,7 +41,7 @@ class AppliedBatch(msgspec.Struct, gc=False):
 def reports_of(batch: AppliedBatch) -> Iterator[tuple[bytes, int]]:
     """The chunks that have reports, with the place where these begin."""
     for chunks in (batch.notices, batch.answer):
-        start = ANSWER_HEADER.size
+        start = ANSWER_HEADER_BYTES
         for chunk in chunks:
             yield chunk, start
             start = 0

@@ -9,7 +9,15 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import TYPE_CHECKING, Final
 
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_RULES, REPORT
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    REPORT_BYTES,
+    ReportRecord,
+    unpack_commands,
+    unpack_report,
+)
+from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.types import CommandType, ExecType, Rule, Side
 from matchengine.venue.feeds.executions import REPORTS_PER_PIECE, pieces_behind, trades_in
 
@@ -42,15 +50,14 @@ class Bookings:
 
 def changed_bookings(batch: bytes, engine: MatchingEngine) -> set[int]:
     """The instruments in which a batch, which is yet to be executed, begins or ends to book positions."""
-    if batch[1:2] != _RULES or (len(batch) - BATCH_HEADER.size) % COMMAND.size:
+    if batch[1:2] != _RULES or (len(batch) - BATCH_HEADER_BYTES) % COMMAND_BYTES:
         return set()
     return {
-        instrument
-        for kind, rule, _, _, instrument, _, _, _, _, value, _ in COMMAND.iter_unpack(batch[BATCH_HEADER.size :])
-        if kind == CommandType.SET_RULE
-        and rule == Rule.POSITIONS
-        and engine.instrument(instrument) is not None
-        and engine.rule(instrument, Rule.POSITIONS) != value
+        each.instrument
+        for each in unpack_commands(batch[BATCH_HEADER_BYTES:])
+        if (each.type, each.side) == (CommandType.SET_RULE, Rule.POSITIONS)
+        and engine.instrument(each.instrument) is not None
+        and engine.rule(each.instrument, Rule.POSITIONS) != each.price
     }
 
 
@@ -82,26 +89,26 @@ class AccountPositions:
         """Whether they are unknown, or an instrument has changed, or whether it books positions."""
         return self._version != (self._engine.listings, self._bookings.changes)
 
-    def take(self, report: tuple[int, ...]) -> int | None:
-        """Go behind the next report, unpacked; returns the new position if it is about a trade that was booked."""
+    def take(self, report: ReportRecord) -> int | None:
+        """Go behind the next report; returns the new position if it is about a trade that was booked."""
         self.sequence += 1
-        return self._add(report, 1) if report[0] == ExecType.TRADE else None
+        return self._add(report, 1) if report.exec_type == ExecType.TRADE else None
 
     def take_all(self, reports: bytes) -> list[tuple[int, int, int]]:
         """Go behind the next packed reports; returns (place, instrument, new position) of each booked trade."""
-        self.sequence += len(reports) // REPORT.size
+        self.sequence += len(reports) // REPORT_BYTES
         return self._add_all(reports, 1)
 
     def _add_all(self, reports: bytes, sign: int) -> list[tuple[int, int, int]]:
         booked = []
         for place in trades_in(reports) if self._last_trades else ():
-            trade = REPORT.unpack_from(reports, place * REPORT.size)
+            trade = unpack_report(reports, place * REPORT_BYTES)
             if (position := self._add(trade, sign)) is not None:
-                booked.append((place, trade[5], position))
+                booked.append((place, trade.instrument, position))
         return booked
 
-    def _add(self, trade: tuple[int, ...], sign: int) -> int | None:
-        side, instrument, trade_id, quantity = trade[2], trade[5], trade[10], trade[13]
+    def _add(self, trade: ReportRecord, sign: int) -> int | None:
+        side, instrument, trade_id, quantity = trade.side, trade.instrument, trade.trade_id, trade.last_qty
         if trade_id <= self._last_trades.get(instrument, trade_id):
             return None
         position = self.lots.get(instrument, 0) + (quantity if side == Side.BUY else -quantity) * sign
@@ -118,9 +125,9 @@ class AccountPositions:
         looked = 0
         while at < end and (spans := feed.since(at, _SOME_BYTES)):
             for _, data in pieces_behind(spans, at):
-                reports = data[: (end - at) * REPORT.size]
+                reports = data[: (end - at) * REPORT_BYTES]
                 self._add_all(reports, sign)
-                count = len(reports) // REPORT.size
+                count = len(reports) // REPORT_BYTES
                 at += count
                 looked += count
                 if at == end:

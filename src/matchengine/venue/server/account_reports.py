@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from matchengine.exchange.layout import REPORT
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.util.answers import pieces
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.grants import require_account
@@ -126,7 +126,7 @@ class AccountReports:
     def _pieces(self, spans: list[Span], most: int) -> Iterator[tuple[bytes, Span]]:
         """The reports that the client has not heard, at most ``most`` at a time."""
         for span in spans:
-            for data in pieces(span.records, most * REPORT.size, (self.sequence - span.previous) * REPORT.size):
+            for data in pieces(span.records, most * REPORT_BYTES, (self.sequence - span.previous) * REPORT_BYTES):
                 yield data, span
 
     def _filler(self, response: pb.ReportsResponse, *, is_packed: bool) -> Callable[[bytes, Span], None]:

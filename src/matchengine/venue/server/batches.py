@@ -6,14 +6,13 @@ import time
 from collections.abc import Callable
 
 from matchengine.errors import BusyError
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, batch_header
+from matchengine.exchange.layout import KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
 from matchengine.replication.admission.quotas import ClientRate
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.sessions import SessionMachine
-
-_unpack_header = BATCH_HEADER.unpack_from
 
 
 def check_size(field: str, size: int) -> None:
@@ -26,16 +25,18 @@ def check_orders(batch: bytes) -> int:
     if few := few_orders(batch):
         return few
     check_size("packed", len(batch))
-    if len(batch) < BATCH_HEADER.size:
-        raise InvalidArgumentError(f"packed: {len(batch)} bytes are fewer than the {BATCH_HEADER.size} of the header")
-    version, kind, reserved, count = _unpack_header(batch)
-    if version != VERSION or kind != KIND_ORDERS or reserved:
-        _refuse_header(version, kind, reserved)
-    if len(batch) != BATCH_HEADER.size + count * COMMAND.size:
+    if len(batch) < BATCH_HEADER_BYTES:
+        raise InvalidArgumentError(f"packed: {len(batch)} bytes are fewer than the {BATCH_HEADER_BYTES} of the header")
+    header = batch_header(batch)
+    if header.version != VERSION or header.kind != KIND_ORDERS or header.reserved:
+        _refuse_header(header.version, header.kind, header.reserved)
+    count = header.count
+    if len(batch) != BATCH_HEADER_BYTES + count * COMMAND_BYTES:
         raise InvalidArgumentError(
-            f"packed: {len(batch)} bytes are not a header of {BATCH_HEADER.size} and {count} commands of {COMMAND.size}"
+            f"packed: {len(batch)} bytes are not a header of {BATCH_HEADER_BYTES} "
+            f"and {count} commands of {COMMAND_BYTES}"
         )
-    return int(count)
+    return count
 
 
 def check_layout(command: bytes) -> None:

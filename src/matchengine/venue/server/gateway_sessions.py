@@ -7,6 +7,7 @@ from itertools import accumulate
 from typing import Final
 
 from matchengine.errors import ForbiddenError
+from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.gateway_sessions import (
     MAX_NAME_BYTES,
     SCHEDULED_SESSIONS,
@@ -19,7 +20,6 @@ from matchengine.exchange.gateway_sessions import (
     read_answer,
 )
 from matchengine.exchange.grants import TRADER
-from matchengine.exchange.layout import COMMAND
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
@@ -68,7 +68,7 @@ def ordered_changes(commands: Sequence[pb.Command], records: Sequence[bytes]) ->
             raise InvalidArgumentError(
                 f"session_commands: {command.session_commands} are more than the {len(commands) - position} left"
             )
-        first, end = starts[position] // COMMAND.size, starts[free] // COMMAND.size
+        first, end = starts[position] // COMMAND_BYTES, starts[free] // COMMAND_BYTES
         found.append((first, end - first, _change(SessionAction.STORE, command.session)))
     return found
 

@@ -4,17 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
+from matchengine.exchange.codec import CommandRecord, Definition, answer_header, pack_definition, unpack_listed
 from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
-    INSTRUMENT,
-    INSTRUMENT_ANSWER,
     KIND_INSTRUMENT,
     MAX_DECIMALS,
     MAX_SYMBOL_BYTES,
-    VERSION,
 )
 from matchengine.exchange.types import (
     A_DAY,
@@ -61,8 +56,7 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
         _check(rule, value)
     in_order = sorted(values.items(), key=lambda item: (item[0] == Rule.PHASE, item[0]))
     settings = [*steps, *((rule, value, 0) for rule, value in in_order)]
-    place = (0, 0, instrument.number, 0, 0, 0, 0)
-    last = COMMAND.pack(CommandType.CANCEL_ALL, 0, *place, 0, 0) if cancels_orders else b""
+    last = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument.number).pack() if cancels_orders else b""
     return settings_batch(CommandType.SET_RULE, instrument.number, 0, settings, last)
 
 
@@ -131,8 +125,7 @@ def pack_instrument(symbol: str, tick_size: str, lot_size: str, listing: Listing
     name = _symbol_bytes(symbol)
     tick, price_decimals = parse_step("tick_size", tick_size)
     lot, quantity_decimals = parse_step("lot_size", lot_size)
-    record = INSTRUMENT.pack(price_decimals, quantity_decimals, len(name), listing, tick, lot)
-    return BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + record + name
+    return pack_definition(Definition(name, price_decimals, quantity_decimals, tick, lot, listing))
 
 
 def parse_step(field: str, text: str) -> tuple[int, int]:
@@ -152,9 +145,9 @@ def parse_step(field: str, text: str) -> tuple[int, int]:
 
 def instrument_answer(sequence: int, payload: bytes) -> tuple[int, str]:
     """The new instrument's number (0: refused) and the reason's name (empty: none)."""
-    if ANSWER_HEADER.unpack_from(payload)[1] != KIND_INSTRUMENT:
+    if answer_header(payload).kind != KIND_INSTRUMENT:
         raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
-    number, reason = INSTRUMENT_ANSWER.unpack_from(payload, ANSWER_HEADER.size)
+    number, reason = unpack_listed(payload)
     return number, reason_name(reason)
 
 

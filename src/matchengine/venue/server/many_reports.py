@@ -11,7 +11,7 @@ from typing import Final
 import grpc
 
 from matchengine.errors import ForbiddenError
-from matchengine.exchange.layout import REPORT
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports, ReportSource
 from matchengine.venue.server.node_exchange import engine_of
@@ -170,7 +170,7 @@ class ManyReportsStream:
             packed_bytes = sum([len(each.records) for each in part.packed.parts]) if is_packed else 0
             self._shares[account.share] += packed_bytes
             self._filled += len(part.reports) / UPDATES_PER_SLICE
-            self._filled += packed_bytes / REPORT.size / self._subscribers.packed_per_slice
+            self._filled += packed_bytes / REPORT_BYTES / self._subscribers.packed_per_slice
             if self._filled >= 1:
                 await self._send()
 

@@ -8,7 +8,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
+from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
@@ -68,7 +68,7 @@ def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:
 # Lets orders end by time while no commands arrive, which would do it on their way.
 
 _INTERVAL_S: Final = 0.25
-_NOTHING: Final = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
+_NOTHING: Final = pack_batch(b"")
 
 
 async def end_orders(node: RaftNode) -> None:

@@ -13,8 +13,14 @@ import grpc
 import msgspec
 
 from matchengine.errors import NotLeaderError
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    REPORT_BYTES,
+    answer_header,
+)
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, REPORT
 from matchengine.exchange.types import Listing
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -106,7 +112,7 @@ class _Batches:
         if not request.commands and not request.HasField("key"):
             raise InvalidArgumentError("packed: empty, like commands; a request has exactly one of the two")
         # First, because the objects for millions of empty commands would take hundreds of megabytes.
-        check_size("commands", BATCH_HEADER.size + len(request.commands) * COMMAND.size)
+        check_size("commands", BATCH_HEADER_BYTES + len(request.commands) * COMMAND_BYTES)
         # A list, because each pass over a repeated field makes new objects for its messages.
         commands = request.commands[:]
         has_sessions = any(command.HasField("session") for command in commands)
@@ -131,7 +137,7 @@ class _Batches:
         if request.brief:
             reply = msgspec.structs.replace(reply, payload=await brief(reply.payload))
         for data, position, more in slices(
-            request, reply, header=ANSWER_HEADER.size, unit=REPORT.size, size=REPORTS_PER_SLICE
+            request, reply, header=ANSWER_HEADER_BYTES, unit=REPORT_BYTES, size=REPORTS_PER_SLICE
         ):
             response = _response(request, reply, position=position, more=more)
             await self._add_reports(response, data)
@@ -147,12 +153,12 @@ class _Batches:
         else:
             require_reports(request.sequence, reply.payload)
             response = _response(request, reply)
-            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER.size))
+            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER_BYTES))
         require_fits(request.sequence, response.ByteSize(), limit)
         return response
 
     async def _add_reports(self, response: pb.SubmitResponse, reports: Answer) -> None:
-        for data in pieces(reports, REPORTS_AT_ONCE * REPORT.size):
+        for data in pieces(reports, REPORTS_AT_ONCE * REPORT_BYTES):
             if response.reports:
                 await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
             self._translator.add_reports(response, data)
@@ -171,7 +177,7 @@ def _response(
         more=more,
     )
     if reply.status is SESSION_OK:
-        response.exchange_time = ANSWER_HEADER.unpack(head(reply.payload, ANSWER_HEADER.size))[4]
+        response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time
     return response
 
 
@@ -301,7 +307,7 @@ class OrderEntryService(OrderEntryServicer):
         if reply.status is not SESSION_OK:
             return wire_status(reply.status), ""
         require_reports(request.sequence, reply.payload)
-        return wire_status(reply.status), refusal(head(reply.payload, ANSWER_HEADER.size + REPORT.size))
+        return wire_status(reply.status), refusal(head(reply.payload, ANSWER_HEADER_BYTES + REPORT_BYTES))
 
 
 def add_order_entry(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

@@ -6,10 +6,10 @@ account.  Python takes no step for a report, unless it has a position or a clien
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
+from matchengine.exchange.codec import client_ids_beside_texts, report_instruments
 from matchengine.exchange.decimals import format_quantity
-from matchengine.exchange.layout import REPORT
 from matchengine.venue.server.instrument_status import wire_instrument
 
 if TYPE_CHECKING:
@@ -17,11 +17,6 @@ if TYPE_CHECKING:
     from matchengine.v1 import exchange_pb2 as pb
     from matchengine.venue.feeds.feed import Span
     from matchengine.venue.feeds.positions import AccountPositions
-
-#: Where a report has its instrument, and its two client ids, in bytes.
-_INSTRUMENT: Final = 8
-_CLIENT_IDS: Final = (24, 32)
-_BYTES: Final = bytes(range(256))
 
 
 class ReportPacker:
@@ -45,18 +40,14 @@ class ReportPacker:
         self._add_positions(reports)
 
     def _add_instruments(self, reports: bytes) -> None:
-        for number in _instruments_in(reports) - self._instruments:
+        for number in report_instruments(reports) - self._instruments:
             self._instruments.add(number)
             if (instrument := self._engine.instrument(number)) is not None:
                 self._packed.instruments.append(wire_instrument(self._engine, instrument))
 
     def _add_texts(self, reports: bytes) -> None:
-        # The number of a text has the highest bit of its last byte set.
-        if all(reports[start + 7 :: REPORT.size].isascii() for start in _CLIENT_IDS):
-            return
-        words, texts = memoryview(reports).cast("Q"), self._packed.texts
-        account, text = self._account, self._engine.client_ids.text
-        for number in set().union(*[words[start // 8 :: REPORT.size // 8].tolist() for start in _CLIENT_IDS]):
+        account, text, texts = self._account, self._engine.client_ids.text, self._packed.texts
+        for number in client_ids_beside_texts(reports):
             texts[number] = text(account, number)
 
     def _add_positions(self, reports: bytes) -> None:
@@ -64,13 +55,3 @@ class ReportPacker:
         for place, number, lots in self._positions.take_all(reports):
             if (instrument := self._engine.instrument(number)) is not None:
                 self._packed.positions[before + place] = format_quantity(instrument, lots)
-
-
-def _instruments_in(reports: bytes) -> set[int]:
-    """The numbers of the instruments that reports name.  They are below 65,536."""
-    low, high = (reports[start :: REPORT.size] for start in (_INSTRUMENT, _INSTRUMENT + 1))
-    # A set of all numbers would cost more than everything else that is done for these reports.
-    if high.count(high[0]) == len(high):
-        absent = _BYTES.translate(None, low)
-        return {high[0] << 8 | byte for byte in _BYTES.translate(None, absent)}
-    return set(memoryview(reports).cast("I")[_INSTRUMENT // 4 :: REPORT.size // 4])

@@ -14,20 +14,27 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
+from matchengine.exchange.codec import (
+    ANSWER_HEADER_BYTES,
+    COMMAND_BYTES,
+    REPORT_BYTES,
+    Attributes,
+    CommandRecord,
+    ReportRecord,
+    answer_header,
+    exec_types,
+    pack_batch,
+    unpack_report,
+    unpack_reports,
+)
 from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
 from matchengine.exchange.gateway_sessions import pack_ordered_changes
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, pack_traders
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import (
-    ANSWER_HEADER,
-    BATCH_HEADER,
-    COMMAND,
     KIND_ORDERS,
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
-    REPORT,
-    TERMS,
-    VERSION,
 )
 from matchengine.exchange.types import FLOATING, CommandType, ExecType, OrderFlag, OrdStatus, Reason, TimeInForce, Trail
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -78,14 +85,13 @@ class Translator:
         client of a gateway can ask for the answer itself, so the batch counts as one for traders even if none is named.
         """
         batch = _Batch(engine_of(self._node), level_of(self._node))
-        records = [_RECORDS[command.WhichOneof("command")](command, batch) for command in commands]
+        records = [_COMMANDS[command.WhichOneof("command")](command, batch).pack() for command in commands]
         body, rest = b"".join(records), b"".join(batch.texts)
         kind = KIND_TEXT_ORDERS if rest else KIND_ORDERS
         if has_sessions:
             changes = ordered_changes(commands, records)
             kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
-        # Some commands consist of two records.
-        packed = BATCH_HEADER.pack(VERSION, kind, 0, len(body) // COMMAND.size) + body + rest
+        packed = pack_batch(body, kind) + rest
         traders = [command.trader for command in commands]
         if (has_key or any(traders)) and batch.level >= EVERY_ROUTE_LEVEL:
             packed = pack_traders(_shares(traders, records), packed)
@@ -97,8 +103,8 @@ class Translator:
         names = _names_in(engine_of(self._node))
         # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
         add = response.reports.add
-        for fields in REPORT.iter_unpack(reports):
-            fill_in_report(add(), fields, names)
+        for report in unpack_reports(reports):
+            fill_in_report(add(), report, names)
 
     def add_own_reports(
         self, response: pb.ReportsResponse, reports: bytes, span: Span, positions: AccountPositions
@@ -107,8 +113,8 @@ class Translator:
         engine = engine_of(self._node)
         add, index, time, names = response.reports.add, span.index, span.time, _names_in(engine)
         first = len(response.reports)
-        for fields in REPORT.iter_unpack(reports):
-            fill_in_report(add(index=index, exchange_time=time), fields, names)
+        for report in unpack_reports(reports):
+            fill_in_report(add(index=index, exchange_time=time), report, names)
         for place, number, lots in positions.take_all(reports):
             if (instrument := engine.instrument(number)) is not None:
                 response.reports[first + place].position = format_quantity(instrument, lots)
@@ -124,7 +130,7 @@ class Translator:
 
     def report(self, report: bytes, positions: AccountPositions | None = None) -> pb.Report:
         """One packed report, translated; ``positions`` are those before it, and go behind it."""
-        translated, fields, engine = pb.Report(), REPORT.unpack(report), engine_of(self._node)
+        translated, fields, engine = pb.Report(), unpack_report(report), engine_of(self._node)
         fill_in_report(translated, fields, _names_in(engine))
         if positions is not None:
             _fill_in_position(translated, fields, engine, positions)
@@ -133,7 +139,7 @@ class Translator:
 
 def require_reports(sequence: int, answer: Answer) -> None:
     """Raise InvalidArgumentError unless ``answer`` belongs to a batch of orders."""
-    if ANSWER_HEADER.unpack(head(answer, ANSWER_HEADER.size))[1] != KIND_ORDERS:
+    if answer_header(head(answer, ANSWER_HEADER_BYTES)).kind != KIND_ORDERS:
         raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
 
 
@@ -143,7 +149,8 @@ def require_reports(sequence: int, answer: Answer) -> None:
 _Amounts: TypeAlias = tuple[int, int, int, int]
 _NO_AMOUNT: Final = (0, Reason.NONE)
 #: As numbers: to look up a member of an enum takes as long as to read a field of an order.
-_NEW, _POST_ONLY, _SELF_TRADE = int(CommandType.NEW), int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
+_NEW, _CANCEL = int(CommandType.NEW), int(CommandType.CANCEL)
+_POST_ONLY, _SELF_TRADE = int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
 
 
 class _Batch:
@@ -174,7 +181,7 @@ class _Batch:
 def _shares(traders: Sequence[str], records: Sequence[bytes]) -> list[tuple[str, int]]:
     """Each trader of neighbouring commands, with the number of their records."""
     runs = groupby(zip(traders, records, strict=True), itemgetter(0))
-    return [(trader, sum(len(each) for _, each in run) // COMMAND.size) for trader, run in runs]
+    return [(trader, sum(len(each) for _, each in run) // COMMAND_BYTES) for trader, run in runs]
 
 
 def order_name(number: int, text: str, level: int) -> int:
@@ -191,41 +198,43 @@ def _fault_of_optional_name(text: str, level: int) -> Reason:
     return Reason.INVALID_CL_ORD_ID if text and not order_name(0, text, level) else Reason.NONE
 
 
-def _has_terms(order: pb.NewOrder) -> bool:
+def _has_attributes(order: pb.NewOrder) -> bool:
     prices = order.stop_price or order.trail or order.display_quantity or order.min_quantity
-    partner = order.partner or order.partner_text_id
-    return bool(prices or order.expire_time or partner or order.peg or order.peg_offset or order.floating)
+    oco_leg = order.partner or order.partner_text_id
+    return bool(prices or order.expire_time or oco_leg or order.peg or order.peg_offset or order.floating)
 
 
-def _level_of_terms(order: pb.NewOrder) -> int:
-    """The machine level from which on an order can have its terms."""
+def _level_of_attributes(order: pb.NewOrder) -> int:
+    """The machine level from which on an order can have its attributes."""
     if order.floating:
         return 3
     return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
 
 
-def _new_order(command: pb.Command, batch: _Batch) -> bytes:
+def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
     # Each field is read once, because that makes a new object each time.
     order, account = command.new_order, command.account
     text, ord_type = order.price, order.ord_type
     has_price = text or not (ord_type in (pb.ORD_TYPE_MARKET, pb.ORD_TYPE_STOP) or order.peg)
     instrument, invalid, price, quantity = batch.amounts(order.symbol, text if has_price else None, order.quantity)
-    terms = b""
-    if _has_terms(order):
-        # Below their level the terms would be taken for a command, or not be seen.  The exchange rejects other new
-        # values itself.
-        is_known = batch.level >= _level_of_terms(order)
-        terms, invalid = (
-            _terms(order, batch.engine, batch.level, invalid) if is_known else (b"", Reason.UNKNOWN_COMMAND)
-        )
-    kind = _small(ord_type, 15) | _TIMES_IN_FORCE.get(order.time_in_force, 15) << 4
-    flags = _POST_ONLY * order.post_only | _small(order.self_trade, 7) * _SELF_TRADE
+    attributes = None
+    if _has_attributes(order):
+        # Below their level they would be taken for a command, or not be seen.  The exchange rejects other new values.
+        if batch.level >= _level_of_attributes(order):
+            attributes, invalid = _attributes(order, batch.engine, batch.level, invalid)
+        else:
+            invalid = Reason.UNKNOWN_COMMAND
     side, name = _small(order.side, 255), batch.new_name(account, order.cl_ord_id, order.text_id)
-    return terms + COMMAND.pack(_NEW, side, kind, flags, instrument, account, invalid, name, 0, price, quantity)
+    kind, time_in_force = _small(ord_type, 15), _TIMES_IN_FORCE.get(order.time_in_force, 15)
+    flags = _POST_ONLY * order.post_only | _small(order.self_trade, 7) * _SELF_TRADE
+    # By position: keywords would show in the rate of typed orders.
+    return CommandRecord(
+        _NEW, side, kind, time_in_force, flags, instrument, account, invalid, name, 0, price, quantity, attributes
+    )
 
 
-def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
-    """The record before the order, and the first reason against order or terms."""
+def _attributes(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[Attributes, int]:
+    """The attributes of an order, and the first reason against the order or them."""
     instrument = engine.find_instrument(order.symbol)
     amounts, trail, offset = [0, 0, 0], int(Trail.PRICE), 0
     if instrument is not None:
@@ -245,9 +254,10 @@ def _terms(order: pb.NewOrder, engine: MatchingEngine, level: int, invalid: int)
             if text:
                 amounts[place], reason = parse(instrument, text)
                 invalid = invalid or reason
-    partner = order_name(order.partner, order.partner_text_id, level)
+    oco_leg = order_name(order.partner, order.partner_text_id, level)
     invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
-    return TERMS.pack(CommandType.TERMS, trail, _peg(order), offset, *amounts, order.expire_time, partner), invalid
+    stop, display, least = amounts
+    return Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg), invalid
 
 
 def _peg(order: pb.NewOrder) -> int:
@@ -284,31 +294,41 @@ def format_trail(instrument: Instrument, distance: int) -> str:
     return format_price(instrument, distance) if distance else ""
 
 
-def _cancel_all(command: pb.Command, batch: _Batch) -> bytes:
+def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
     request, number, invalid, level = command.cancel_all, 0, Reason.NONE, batch.level
     if request.symbol:
         instrument = batch.engine.find_instrument(request.symbol)
         number, invalid = (0, Reason.UNKNOWN_INSTRUMENT) if instrument is None else (instrument.number, invalid)
-    timer = b""
+    timer = None
     if request.HasField("after"):
-        timer = TERMS.pack(CommandType.TERMS, 0, 0, 0, 0, 0, 0, request.after, 0) if level > 1 else b""
+        timer = Attributes(expire_time=request.after) if level > 1 else None
         invalid = invalid if level > 1 else Reason.UNKNOWN_COMMAND
     side = _small(request.side, 255)
-    return timer + COMMAND.pack(CommandType.CANCEL_ALL, side, 0, 0, number, command.account, invalid, 0, 0, 0, 0)
+    return CommandRecord(
+        CommandType.CANCEL_ALL, side, instrument=number, account=command.account, invalid=invalid, attributes=timer
+    )
 
 
-def _cancel(command: pb.Command, batch: _Batch) -> bytes:
-    target = order_name(command.cancel.orig_cl_ord_id, command.cancel.orig_text_id, batch.level)
-    return COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 0, command.account, 0, 0, target, 0, 0)
+def _cancel(command: pb.Command, batch: _Batch) -> CommandRecord:
+    cancel = command.cancel
+    target = order_name(cancel.orig_cl_ord_id, cancel.orig_text_id, batch.level)
+    return CommandRecord(_CANCEL, account=command.account, orig_cl_ord_id=target)
 
 
-def _reduce(command: pb.Command, batch: _Batch) -> bytes:
-    instrument, invalid, price, quantity = batch.amounts(command.symbol, None, command.reduce.quantity)
+def _reduce(command: pb.Command, batch: _Batch) -> CommandRecord:
+    number, invalid, _, lots = batch.amounts(command.symbol, None, command.reduce.quantity)
     target = order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, batch.level)
-    return COMMAND.pack(CommandType.REDUCE, 0, 0, 0, instrument, command.account, invalid, 0, target, price, quantity)
+    return CommandRecord(
+        CommandType.REDUCE,
+        instrument=number,
+        account=command.account,
+        invalid=invalid,
+        orig_cl_ord_id=target,
+        quantity=lots,
+    )
 
 
-def _replace(command: pb.Command, batch: _Batch) -> bytes:
+def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     change, level = command.replace, batch.level
     keeps_price = bool(level) and not change.price
     keeps_quantity = bool(level) and not change.quantity
@@ -323,27 +343,25 @@ def _replace(command: pb.Command, batch: _Batch) -> bytes:
         | OrderFlag.POST_ONLY * change.post_only
         | OrderFlag.SELF_TRADE * _small(change.self_trade, 7)
     )
-    return COMMAND.pack(
+    return CommandRecord(
         CommandType.REPLACE,
-        0,
-        0,
-        flags,
-        instrument,
-        command.account,
-        invalid or _fault_of_optional_name(change.text_id, level),
-        batch.new_name(command.account, change.cl_ord_id, change.text_id),
-        order_name(change.orig_cl_ord_id, change.orig_text_id, level),
-        price,
-        quantity,
+        flags=flags,
+        instrument=instrument,
+        account=command.account,
+        invalid=invalid or _fault_of_optional_name(change.text_id, level),
+        cl_ord_id=batch.new_name(command.account, change.cl_ord_id, change.text_id),
+        orig_cl_ord_id=order_name(change.orig_cl_ord_id, change.orig_text_id, level),
+        price=price,
+        quantity=quantity,
     )
 
 
-def _nothing(command: pb.Command, _batch: _Batch) -> bytes:
+def _nothing(command: pb.Command, _batch: _Batch) -> CommandRecord:
     """A command without content: the engine rejects type 0."""
-    return COMMAND.pack(0, 0, 0, 0, 0, command.account, 0, 0, 0, 0, 0)
+    return CommandRecord(0, account=command.account)
 
 
-_RECORDS: Final[dict[str | None, Callable[[pb.Command, _Batch], bytes]]] = {
+_COMMANDS: Final[dict[str | None, Callable[[pb.Command, _Batch], CommandRecord]]] = {
     "new_order": _new_order,
     "cancel": _cancel,
     "reduce": _reduce,
@@ -366,11 +384,11 @@ def _names_in(engine: MatchingEngine) -> ReportNames:
 
 
 def _fill_in_position(
-    report: pb.Report, fields: tuple[int, ...], engine: MatchingEngine, positions: AccountPositions
+    report: pb.Report, fields: ReportRecord, engine: MatchingEngine, positions: AccountPositions
 ) -> None:
     """Add the position behind a trade that was booked."""
     position = positions.take(fields)
-    if position is not None and (instrument := engine.instrument(fields[5])) is not None:
+    if position is not None and (instrument := engine.instrument(fields.instrument)) is not None:
         report.position = format_quantity(instrument, position)
 
 
@@ -385,18 +403,17 @@ _AT_ONCE: Final = 8192
 
 async def brief(answer: Answer) -> bytes:
     """The answer to a batch of orders with only the rejections and the ends of mass cancellations."""
-    kept = [head(answer, ANSWER_HEADER.size)]
-    for place, data in enumerate(pieces(answer, _AT_ONCE * REPORT.size, ANSWER_HEADER.size)):
+    kept = [head(answer, ANSWER_HEADER_BYTES)]
+    for place, data in enumerate(pieces(answer, _AT_ONCE * REPORT_BYTES, ANSWER_HEADER_BYTES)):
         if place:
             await asyncio.sleep(0)
-        # The type is the first byte of a report.
-        found = [each.start() * REPORT.size for each in _OUTCOMES.finditer(data[:: REPORT.size])]
-        kept += [data[start : start + REPORT.size] for start in found]
+        found = [each.start() * REPORT_BYTES for each in _OUTCOMES.finditer(exec_types(data))]
+        kept += [data[start : start + REPORT_BYTES] for start in found]
     return b"".join(kept)
 
 
 # --- open orders ---------------------------------------------------------------------------
-# Translates an open order with its terms to the answer of a query.
+# Translates an open order with its attributes to the answer of a query.
 
 
 def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:

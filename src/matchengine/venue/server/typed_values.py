@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar
 
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting, unpack_report
 from matchengine.exchange.decimals import (
     MAX_TEXT,
     format_amount,
@@ -15,7 +16,7 @@ from matchengine.exchange.decimals import (
     parse_price,
     parse_quantity,
 )
-from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_RULES, REPORT, VERSION
+from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.types import CommandType, ExecType, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.venue.typed_records import reason_name
@@ -80,15 +81,14 @@ def settings_batch(
 
     Only steps of prices have a quantity.
     """
-    place = (0, 0, instrument, account, 0, 0, 0)
-    records = b"".join(COMMAND.pack(kind, number, *place, value, quantity) for number, value, quantity in values) + last
-    return BATCH_HEADER.pack(VERSION, KIND_RULES, 0, len(records) // COMMAND.size) + records
+    records = [pack_setting(kind, name, value, instrument, account, start) for name, value, start in values]
+    return pack_batch(b"".join(records) + last, KIND_RULES)
 
 
 def refusal(answer: bytes) -> str:
     """The reason for which the exchange refused a setting, or "".  Refusals come before all other reports."""
-    if len(answer) > ANSWER_HEADER.size:
-        exec_type, _, _, reason = REPORT.unpack_from(answer, ANSWER_HEADER.size)[:4]
-        if exec_type == ExecType.REJECTED:
-            return reason_name(reason)
+    if len(answer) > ANSWER_HEADER_BYTES:
+        report = unpack_report(answer, ANSWER_HEADER_BYTES)
+        if report.exec_type == ExecType.REJECTED:
+            return reason_name(report.reason)
     return ""

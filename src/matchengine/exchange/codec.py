@@ -1,0 +1,400 @@
+"""Packs and unpacks commands, batches, answers and reports by named fields.
+
+docs/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
+bytes that do not have the layout, raise ValueError.  Whether a command is valid is for the exchange to say.
+
+Rules of this file.  Outside the matching kernel and the reference book, no other module knows where a field of these
+records is.  The names that ``__all__`` leaves out are for the node, which looks through many records without unpacking.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Container, Iterator
+from itertools import starmap
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.layout import (
+    ANSWER_HEADER,
+    BATCH_HEADER,
+    COMMAND,
+    INSTRUMENT,
+    INSTRUMENT_ANSWER,
+    KIND_INSTRUMENT,
+    KIND_ORDERS,
+    KIND_RULES,
+    KIND_SESSION_ORDERS,
+    KIND_TEXT_ORDERS,
+    MAX_COMMANDS,
+    REPORT,
+    TERMS,
+    VERSION,
+)
+from matchengine.exchange.types import (
+    CommandType,
+    ExecType,
+    OrderFlag,
+    OrdStatus,
+    OrdType,
+    Peg,
+    Reason,
+    SelfTrade,
+    Side,
+    TimeInForce,
+    Trail,
+)
+
+__all__ = [
+    "MAX_COMMANDS",
+    "AnswerHeader",
+    "Attributes",
+    "CommandRecord",
+    "CommandType",
+    "ExecType",
+    "OrdStatus",
+    "OrdType",
+    "OrderFlag",
+    "Peg",
+    "Reason",
+    "ReportRecord",
+    "SelfTrade",
+    "Side",
+    "TimeInForce",
+    "Trail",
+    "answer_header",
+    "pack_answer",
+    "pack_batch",
+    "unpack_answer",
+    "unpack_batch",
+    "unpack_reports",
+]
+
+BATCH_HEADER_BYTES: Final = BATCH_HEADER.size
+ANSWER_HEADER_BYTES: Final = ANSWER_HEADER.size
+#: Of a command, and of its attributes.
+COMMAND_BYTES: Final = COMMAND.size
+REPORT_BYTES: Final = REPORT.size
+
+_KINDS_WITH_COMMANDS: Final = (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
+#: The values of fields, by their codes in :mod:`struct`; ``n`` is half a byte.
+_RANGES: Final = {
+    "n": range(16),
+    "B": range(2**8),
+    "i": range(-(2**31), 2**31),
+    "I": range(2**32),
+    "q": range(-(2**63), 2**63),
+    "Q": range(2**64),
+}
+
+
+def _misfit(record: msgspec.Struct, codes: str) -> ValueError:
+    """The error for the first field of a record that cannot hold its value."""
+    for (field, value), code in zip(msgspec.structs.asdict(record).items(), codes, strict=False):
+        first, last = _RANGES[code][0], _RANGES[code][-1]
+        if not isinstance(value, int) or not first <= value <= last:
+            return ValueError(f"{field}: {value!r} is not a whole number from {first} to {last}")
+    raise AssertionError(record)
+
+
+# --- commands ------------------------------------------------------------------------------
+
+
+class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """What a new order has beyond the fields of a command.
+
+    With a ``trail``, ``stop_price`` is the distance from the last trade.  ``oco_leg`` is the ``cl_ord_id`` of an open
+    order; one of the two cancels the other.  With a CANCEL_ALL, ``expire_time`` is how long it waits, in nanoseconds.
+    """
+
+    trail: int = 0
+    peg: int = 0
+    peg_offset: int = 0
+    stop_price: int = 0
+    display_quantity: int = 0
+    min_quantity: int = 0
+    expire_time: int = 0
+    oco_leg: int = 0
+
+    def pack(self) -> bytes:
+        """The record that precedes the command."""
+        try:
+            return TERMS.pack(CommandType.TERMS, *msgspec.structs.astuple(self))
+        except struct.error:
+            raise _misfit(self, "BBiqqqqQ") from None
+
+
+class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """One command; ``type`` is a :class:`CommandType`.
+
+    ``cl_ord_id`` is the id of a NEW order, or the one that a REPLACE gives it.  CANCEL, REDUCE and REPLACE name their
+    order in ``orig_cl_ord_id``.  ``invalid`` is 0, or the :class:`Reason` with which the exchange shall reject it.
+    """
+
+    type: int
+    side: int = 0
+    ord_type: int = 0
+    time_in_force: int = 0
+    flags: int = 0
+    instrument: int = 0
+    account: int = 0
+    invalid: int = 0
+    cl_ord_id: int = 0
+    orig_cl_ord_id: int = 0
+    price: int = 0
+    quantity: int = 0
+    attributes: Attributes | None = None
+
+    def pack(self) -> bytes:
+        """Its record, behind that of its attributes if it has any."""
+        try:
+            # The two share a byte, so an order type that is too large would become a time in force.
+            how = -1 if self.ord_type > 15 else self.ord_type | self.time_in_force << 4
+            record = COMMAND.pack(
+                self.type, self.side, how, self.flags, self.instrument, self.account, self.invalid,
+                self.cl_ord_id, self.orig_cl_ord_id, self.price, self.quantity,
+            )  # fmt: skip
+        except (struct.error, TypeError):
+            raise _misfit(self, "BBnnBIIIQQqq") from None
+        return record if self.attributes is None else self.attributes.pack() + record
+
+
+def pack_setting(kind: CommandType, name: int, value: int, instrument: int, account: int = 0, start: int = 0) -> bytes:
+    """The SET_RULE or SET_LIMIT record for the rule or limit ``name``; a price step holds from ``start`` on."""
+    return CommandRecord(kind, side=name, instrument=instrument, account=account, price=value, quantity=start).pack()
+
+
+def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
+    """The commands in whole records, each with the attributes before it."""
+    attributes = None
+    for place, (kind, side, how, *others) in enumerate(COMMAND.iter_unpack(records)):
+        if kind == CommandType.TERMS:
+            attributes = Attributes(*TERMS.unpack_from(records, place * COMMAND_BYTES)[1:])
+        else:
+            yield CommandRecord(kind, side, how & 15, how >> 4, *others, attributes=attributes)  # type: ignore[misc]
+            attributes = None
+
+
+# --- batches -------------------------------------------------------------------------------
+
+
+class BatchHeader(msgspec.Struct, frozen=True, gc=False):
+    """How a batch begins; ``count`` is the number of its records."""
+
+    version: int
+    kind: int
+    reserved: int
+    count: int
+
+
+def pack_batch_header(kind: int, count: int) -> bytes:
+    """The header of a batch of any kind."""
+    return BATCH_HEADER.pack(VERSION, kind, 0, count)
+
+
+def batch_header(batch: bytes) -> BatchHeader:
+    """The header of a batch, whatever its values are."""
+    if len(batch) < BATCH_HEADER_BYTES:
+        raise ValueError(f"batch: {len(batch)} bytes are fewer than the {BATCH_HEADER_BYTES} of the header")
+    return BatchHeader(*BATCH_HEADER.unpack_from(batch))
+
+
+def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
+    """The batch of packed commands, joined.  A node accepts up to MAX_COMMANDS records; attributes count as one."""
+    count, rest = divmod(len(records), COMMAND_BYTES)
+    if rest:
+        raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")
+    return BATCH_HEADER.pack(VERSION, kind, 0, count) + records
+
+
+def unpack_batch(batch: bytes) -> list[CommandRecord]:
+    """The commands of a batch.  Their positions are what reports have as ``command``."""
+    header = batch_header(batch)
+    if header.version != VERSION or header.kind not in _KINDS_WITH_COMMANDS:
+        raise ValueError(f"batch: version {header.version}, kind {header.kind} is not version {VERSION} with commands")
+    end = BATCH_HEADER_BYTES + header.count * COMMAND_BYTES
+    if len(batch) < end or (len(batch) > end and header.kind in (KIND_ORDERS, KIND_RULES)):
+        raise ValueError(f"batch: {len(batch)} bytes do not hold {header.count} commands of {COMMAND_BYTES}")
+    return list(unpack_commands(batch[BATCH_HEADER_BYTES:end]))
+
+
+class Definition(msgspec.Struct, frozen=True, gc=False):
+    """What a batch of kind 2 does with an instrument; the sizes are in units of 10^-decimals."""
+
+    symbol: bytes
+    price_decimals: int
+    quantity_decimals: int
+    tick_size: int
+    lot_size: int
+    listing: int = 0
+
+
+def pack_definition(definition: Definition) -> bytes:
+    """The batch that adds, changes or delists an instrument."""
+    symbol, price_decimals, quantity_decimals, tick, lot, listing = msgspec.structs.astuple(definition)
+    record = INSTRUMENT.pack(price_decimals, quantity_decimals, len(symbol), listing, tick, lot)
+    return b"".join((pack_batch_header(KIND_INSTRUMENT, 1), record, symbol))
+
+
+def unpack_definition(batch: bytes) -> Definition:
+    """The argument of :func:`pack_definition`."""
+    start = BATCH_HEADER_BYTES + INSTRUMENT.size
+    if len(batch) <= start:
+        raise ValueError(f"batch: {len(batch)} bytes are too few for an instrument")
+    price_decimals, quantity_decimals, _, listing, tick, lot = INSTRUMENT.unpack_from(batch, BATCH_HEADER_BYTES)
+    return Definition(batch[start:], price_decimals, quantity_decimals, tick, lot, listing)
+
+
+# --- answers and reports -------------------------------------------------------------------
+
+
+class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """One execution report; ``command`` is the position of its command in the batch.
+
+    A trade has two with the same ``trade_id``: first the taker's, then the maker's.
+    """
+
+    exec_type: int
+    ord_status: int
+    side: int = 0
+    reason: int = 0
+    command: int = 0
+    instrument: int = 0
+    account: int = 0
+    order_id: int = 0
+    cl_ord_id: int = 0
+    orig_cl_ord_id: int = 0
+    trade_id: int = 0
+    price: int = 0
+    last_px: int = 0
+    last_qty: int = 0
+    leaves_qty: int = 0
+    cum_qty: int = 0
+
+    def pack(self) -> bytes:
+        """Its record."""
+        try:
+            return REPORT.pack(*msgspec.structs.astuple(self))
+        except struct.error:
+            raise _misfit(self, REPORT.format[1:]) from None
+
+
+class AnswerHeader(msgspec.Struct, frozen=True, gc=False):
+    """How an answer begins; ``count`` is the number of its records, and the time is in nanoseconds since the epoch."""
+
+    version: int
+    kind: int
+    reserved: int
+    count: int
+    exchange_time: int
+
+
+def pack_answer_header(kind: int, count: int, exchange_time: int) -> bytes:
+    """The header of an answer of any kind."""
+    return ANSWER_HEADER.pack(VERSION, kind, 0, count, exchange_time)
+
+
+def answer_header(answer: bytes) -> AnswerHeader:
+    """The header of an answer, or of its first slice."""
+    if len(answer) < ANSWER_HEADER_BYTES:
+        raise ValueError(f"answer: {len(answer)} bytes are too few for the header of {ANSWER_HEADER_BYTES}")
+    return AnswerHeader(*ANSWER_HEADER.unpack_from(answer))
+
+
+def pack_answer(reports: bytes, exchange_time: int) -> bytes:
+    """The answer with packed reports, joined."""
+    return pack_answer_header(KIND_ORDERS, _count(reports), exchange_time) + reports
+
+
+def unpack_answer(answer: bytes) -> Iterator[ReportRecord]:
+    """The reports of a whole answer, in the order of execution."""
+    header = answer_header(answer)
+    if header.version != VERSION or header.kind != KIND_ORDERS:
+        raise ValueError(f"answer: version {header.version}, kind {header.kind} is not version {VERSION}, kind 1")
+    if len(answer) != ANSWER_HEADER_BYTES + header.count * REPORT_BYTES:
+        raise ValueError(f"answer: {len(answer)} bytes do not hold {header.count} reports of {REPORT_BYTES}")
+    return unpack_reports(memoryview(answer)[ANSWER_HEADER_BYTES:])
+
+
+def unpack_reports(reports: bytes | memoryview) -> Iterator[ReportRecord]:
+    """Reports without a header, as packed feeds have them."""
+    _count(reports)
+    return starmap(ReportRecord, REPORT.iter_unpack(reports))
+
+
+def _count(reports: bytes | memoryview) -> int:
+    if len(reports) % REPORT_BYTES:
+        raise ValueError(f"reports: {len(reports)} bytes are not whole reports of {REPORT_BYTES}")
+    return len(reports) // REPORT_BYTES
+
+
+def unpack_report(reports: bytes, start: int = 0) -> ReportRecord:
+    """The report that begins at the byte ``start``."""
+    return ReportRecord(*REPORT.unpack_from(reports, start))
+
+
+def pack_listed(number: int, reason: int) -> bytes:
+    """The record that answers a definition: the instrument's number, or 0 and the reason of the refusal."""
+    return INSTRUMENT_ANSWER.pack(number, reason)
+
+
+def unpack_listed(answer: bytes) -> tuple[int, int]:
+    """The arguments of :func:`pack_listed`, from a whole answer."""
+    number, reason = INSTRUMENT_ANSWER.unpack_from(answer, ANSWER_HEADER_BYTES)
+    return number, reason
+
+
+# --- one field of many records -------------------------------------------------------------
+# Python takes no step for a record.  Words are read in the machine's order: x86 and ARM are little-endian.
+
+#: Offsets in a command.
+_ACCOUNT, _INVALID = 8, 12
+#: Offsets in a report.
+_INSTRUMENT, _CLIENT_IDS = 8, (24, 32)
+_WORD: Final = struct.Struct("<I")
+_BYTES: Final = bytes(range(256))
+
+
+def command_types(records: bytes) -> bytes:
+    """The type of each record, also of those with attributes."""
+    return records[::COMMAND_BYTES]
+
+
+def command_accounts(records: bytes) -> set[int]:
+    """The accounts that commands name, and a meaningless number for each record with attributes."""
+    return set(memoryview(records).cast("I")[_ACCOUNT // 4 :: COMMAND_BYTES // 4].tolist())
+
+
+def mark_not_granted(records: bytearray, start: int, count: int, accounts: Container[int] | None = None) -> None:
+    """Have the commands in ``count`` records from the byte ``start`` on rejected: all, or those of ``accounts``."""
+    for at in range(start, start + count * COMMAND_BYTES, COMMAND_BYTES):
+        # Attributes have other fields there.
+        if records[at] != CommandType.TERMS and (
+            accounts is None or _WORD.unpack_from(records, at + _ACCOUNT)[0] in accounts
+        ):
+            _WORD.pack_into(records, at + _INVALID, Reason.ACCOUNT_NOT_GRANTED)
+
+
+def exec_types(reports: bytes) -> bytes:
+    """The type of each report."""
+    return reports[::REPORT_BYTES]
+
+
+def report_instruments(reports: bytes) -> set[int]:
+    """The numbers of the instruments that reports name.  They are below 65,536."""
+    low, high = (reports[start::REPORT_BYTES] for start in (_INSTRUMENT, _INSTRUMENT + 1))
+    # A set of all numbers would cost more than everything else that is done for these reports.
+    if high.count(high[0]) == len(high):
+        absent = _BYTES.translate(None, low)
+        return {high[0] << 8 | byte for byte in _BYTES.translate(None, absent)}
+    return set(memoryview(reports).cast("I")[_INSTRUMENT // 4 :: REPORT_BYTES // 4])
+
+
+def client_ids_beside_texts(reports: bytes) -> set[int]:
+    """All client ids of reports if any of them stands for a text, otherwise none."""
+    # The number of a text has the highest bit of its last byte set.
+    if all(reports[start + 7 :: REPORT_BYTES].isascii() for start in _CLIENT_IDS):
+        return set()
+    words = memoryview(reports).cast("Q")
+    return set().union(*[words[start // 8 :: REPORT_BYTES // 8].tolist() for start in _CLIENT_IDS])
