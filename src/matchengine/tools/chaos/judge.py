@@ -11,7 +11,7 @@ import msgspec
 from matchengine.testing.linearizability import Judgement, Operation, Verdict, check
 from matchengine.tools.chaos.call_history import CallArguments, CallHistory, CallResult, Follow, words
 from matchengine.tools.chaos.model import BookModel
-from matchengine.tools.chaos.subscribers import Subscribers
+from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import ChaosMarket
 from matchengine.tools.chaos.views import FeedView, FollowedModel
 
@@ -74,7 +74,7 @@ class EarlyChecks:
     """Looks for failures that nothing can mend later.  ``problems`` are those that the run has noticed otherwise."""
 
     def __init__(
-        self, history: CallHistory, market: ChaosMarket, subscribers: Subscribers, problems: Sequence[str]
+        self, history: CallHistory, market: ChaosMarket, subscribers: ChaosSubscribers, problems: Sequence[str]
     ) -> None:
         self._history = history
         self._market = market

@@ -41,7 +41,7 @@ from matchengine.tools.chaos.operator import ChaosOperator
 from matchengine.tools.chaos.relay import Relay
 from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts
 from matchengine.tools.chaos.schedule import LANES, Lane
-from matchengine.tools.chaos.subscribers import Subscribers
+from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, look
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
@@ -173,7 +173,7 @@ class _Run:
             Random(f"{options.seed}/operator"),
             certificates.operator,
         )
-        self._subscribers = Subscribers(
+        self._subscribers = ChaosSubscribers(
             cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.operator
         )
         self._faults = FaultInjector(cluster, network, self._traders, self._progress, self._say)

@@ -89,7 +89,7 @@ class _Trades:
         self.seen.append((price_of(trade.price), quantity_of(trade.quantity)))
 
 
-class Subscribers:
+class ChaosSubscribers:
     """Follow the reports of all accounts, and trades and books of instruments that are traded during ``run_s``.
 
     ``tls`` is the directory of a certificate that may follow every account.

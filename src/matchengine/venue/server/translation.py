@@ -149,7 +149,7 @@ def require_reports(sequence: int, answer: Answer) -> None:
 _Amounts: TypeAlias = tuple[int, int, int, int]
 _NO_AMOUNT: Final = (0, Reason.NONE)
 #: As numbers: to look up a member of an enum takes as long as to read a field of an order.
-_NEW, _CANCEL = int(CommandType.NEW), int(CommandType.CANCEL)
+_NEW, _CANCEL, _REPLACE = int(CommandType.NEW), int(CommandType.CANCEL), int(CommandType.REPLACE)
 _POST_ONLY, _SELF_TRADE = int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
 
 
@@ -172,8 +172,10 @@ class _Batch:
 
     def new_name(self, account: int, number: int, text: str) -> int:
         """As :func:`order_name`, for an id that an order gets; the exchange has to learn it if it is a text."""
+        if not text:
+            return number
         named = order_name(number, text, self.level)
-        if text and named >= FIRST_TEXT:
+        if named >= FIRST_TEXT:
             self.texts.append(pack_text(account, text))
         return named
 
@@ -226,8 +228,9 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
             invalid = Reason.UNKNOWN_COMMAND
     side, name = _small(order.side, 255), batch.new_name(account, order.cl_ord_id, order.text_id)
     kind, time_in_force = _small(ord_type, 15), _TIMES_IN_FORCE.get(order.time_in_force, 15)
-    flags = _POST_ONLY * order.post_only | _small(order.self_trade, 7) * _SELF_TRADE
-    # By position: keywords would show in the rate of typed orders.
+    self_trade = order.self_trade
+    flags = _POST_ONLY * order.post_only | (self_trade and _small(self_trade, 7)) * _SELF_TRADE
+    # By position, because keywords slow the leader down measurably.
     return CommandRecord(
         _NEW, side, kind, time_in_force, flags, instrument, account, invalid, name, 0, price, quantity, attributes
     )
@@ -340,11 +343,11 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
         | OrderFlag.LOSE_PLACE * change.lose_place
         | OrderFlag.KEEP_PRICE * keeps_price
         | OrderFlag.KEEP_QUANTITY * keeps_quantity
-        | OrderFlag.POST_ONLY * change.post_only
-        | OrderFlag.SELF_TRADE * _small(change.self_trade, 7)
+        | _POST_ONLY * change.post_only
+        | _SELF_TRADE * _small(change.self_trade, 7)
     )
     return CommandRecord(
-        CommandType.REPLACE,
+        _REPLACE,
         flags=flags,
         instrument=instrument,
         account=command.account,
