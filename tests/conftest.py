@@ -20,6 +20,7 @@ from fork_server import ForkingPopen
 from go_programs import GoPrograms
 from long_tests import skip_long_tests
 from matchengine.cli.kernel_build import is_stale
+from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
 from missing import skip_unless_required
 
@@ -48,6 +49,7 @@ def pytest_configure(config: pytest.Config) -> None:
     # What a script starts in the background ignores SIGINT, and so would every process that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     subprocess.Popen = ForkingPopen
+    tune_interpreter()  # most nodes of the tests run in this process
 
 
 @pytest.hookimpl(wrapper=True)

@@ -114,6 +114,8 @@ MOVED: Final = {
     "matchengine.runtime.config:NodeConfig": "matchengine:NodeConfig",
     "matchengine.runtime.connection_limit": "matchengine.replication.admission.connections",
     "matchengine.runtime.counted_calls": "matchengine.replication.host.measurements",
+    "matchengine.runtime.futures": "matchengine.replication.host.peer_calls",
+    "matchengine.runtime.grpc_log": "matchengine.replication.host.run_node",
     "matchengine.runtime.memory_watch": "matchengine.replication.admission.memory_limit",
     "matchengine.runtime.metrics": "matchengine.replication.host.measurements",
     "matchengine.runtime.node:Node": "matchengine:RaftNode",
@@ -314,7 +316,13 @@ async def reach_read_index(node: Any) -> Any:
 
 
 class OldRaftNodeMembers:
-    """What :class:`matchengine.RaftNode` showed of mechanisms that are gone."""
+    """What :class:`matchengine.RaftNode` showed of its inside."""
+
+    @property
+    def commands(self: Any) -> Any:
+        """Proposes commands of client sessions with a callback for each."""
+        _warn("RaftNode.commands", "RaftNode.propose_command")
+        return self.group.commands
 
     @property
     def turns(self) -> Any:

@@ -149,7 +149,7 @@ class Victim:
     @property
     def status(self):
         """The core's own view, with what it believes of its peers."""
-        return self.node._backend.replica.status()
+        return self.node.group.backend.replica.status()
 
     def standing(self) -> tuple[object, ...]:
         """All that a refused message must leave as it is."""

@@ -107,7 +107,7 @@ def test_a_snapshot_that_never_ends_blocks_neither_heartbeats_nor_a_later_leader
         for message in offer(v, index, TERM, b"data")[:sent]:
             await stalled.write(message)
 
-        await until(lambda: v.node._backend.replica._raft._installer._running, "the node has heard of it")
+        await until(lambda: v.node.group.backend.replica._raft._installer._running, "the node has heard of it")
         second = v.stub.InstallSnapshot(iter(offer(v, index, TERM, b"data")))
         assert (await refusal(second))[1] == "another snapshot is being installed"
         await v.lead()

@@ -89,18 +89,13 @@ def test_snapshots_take_a_hundredth_of_the_time_unless_they_are_long(time, secon
 def test_a_long_snapshot_delays_other_snapshots_and_no_backup(time, monkeypatch, tmp_path):
     node = RaftNode(NodeConfig("a", "127.0.0.1:1", tmp_path, bootstrap=True), SessionMachine(RecordedExchange(1)))
 
-    engine = Mock()
+    def snapshot(done):
+        time.now += 30
+        done(Outcome(7))
 
-    def asked(ask):
-        future = asyncio.get_running_loop().create_future()
-        is_snapshot = ask is engine.replica.snapshot
-        time.now += 30 * is_snapshot
-        future.set_result(Outcome(7) if is_snapshot else (8, "state"))
-        return future
-
-    monkeypatch.setattr(node, "_backend", engine)
-    monkeypatch.setattr(node, "_asked", asked)
-    node._running = True
+    replica = Mock(snapshot=snapshot, examine=lambda _, done: done((8, "state")))
+    monkeypatch.setattr(node.group, "backend", Mock(replica=replica))
+    node.group.has_opened = True
 
     async def scenario():
         CLIENT.set("ada")
@@ -122,11 +117,10 @@ def test_who_gives_up_has_the_turn_until_the_node_is_done(tmp_path, monkeypatch)
         jobs.append((look, done))
         has_begun.set()
 
-    monkeypatch.setattr(node, "_backend", Mock(replica=Mock(examine=examine)))
-    node._running = True
+    monkeypatch.setattr(node.group, "backend", Mock(replica=Mock(examine=examine)))
+    node.group.has_opened = True
 
     async def scenario():
-        node._loop = asyncio.get_running_loop()
         CLIENT.set("tom")
         calls = [asyncio.create_task(node.examine(lambda: ran.append(1))) for _ in range(3)]
         await has_begun.wait()

@@ -16,7 +16,7 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS, least_role
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.host import raft_node
+from matchengine.replication.host import host
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, machine_services, serve
@@ -137,8 +137,8 @@ async def called(services, certificates, directory, monkeypatch, callers, **engi
         found.append(Hollow(real(server, guard)))
         return found[-1]
 
-    real = raft_node.services_of
-    monkeypatch.setattr(raft_node, "services_of", hollow_services)
+    real = host.services_of
+    monkeypatch.setattr(host, "services_of", hollow_services)
     (address,) = free_addresses(1)
     config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=certificates / "ours" / "a", **engine)
     node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),))

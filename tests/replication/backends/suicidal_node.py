@@ -57,8 +57,8 @@ class Suicidal(Journal):
 
 
 def die_at_the_start(node):
-    take = node._backend._take
-    node._backend._take = lambda kind, body: die() if kind is FrameKind.READY else take(kind, body)
+    take = node.group.backend._take
+    node.group.backend._take = lambda kind, body: die() if kind is FrameKind.READY else take(kind, body)
 
 
 def die_behind_the_end(_stream):
@@ -66,8 +66,8 @@ def die_behind_the_end(_stream):
 
 
 async def die_while_stopping(node):
-    stop = node._backend.stop
-    node._backend.stop = lambda error: (stop(error), die())
+    stop = node.group.backend.stop
+    node.group.backend.stop = lambda error: (stop(error), die())
     await node.stop()
 
 

@@ -277,7 +277,7 @@ def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(play, engi
             return (await leader.status()).configuration.get("c") is not None
 
         await until(begun)  # a later leader may well commit it
-        leader._backend.stop(StoppedError("stopped by the test"))
+        leader.group.backend.stop(StoppedError("stopped by the test"))
         found = await asyncio.gather(*futures, return_exceptions=True)
         assert {type(error) for error in found} <= {UnknownOutcomeError}
         with pytest.raises(StoppedError):

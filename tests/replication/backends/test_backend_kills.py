@@ -37,7 +37,7 @@ def kill_raft_when(monkeypatch, node, kind, *, before):
                 continue
             if not before:
                 yield found, body
-            killed.append(node._backend._process.pid)
+            killed.append(node.group.backend._process.pid)
             os.kill(killed[0], signal.SIGKILL)
             return
 
@@ -54,8 +54,8 @@ def hold_back_until_the_end(monkeypatch, node, kind):
             if found is not kind:
                 yield found, body
                 continue
-            process = node._backend._process
-            process.ended.add_done_callback(lambda _, body=body: node._backend._take(kind, body))
+            process = node.group.backend._process
+            process.ended.add_done_callback(lambda _, body=body: node.group.backend._take(kind, body))
             killed.append(process.pid)
             os.kill(process.pid, signal.SIGKILL)
             return
@@ -176,7 +176,7 @@ def test_raft_dies_in_the_middle_of_a_snapshot(play, monkeypatch, kind):
     async def scenario(nodes):
         node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
         with monkeypatch.context() as patch:
-            kill_raft_when_sent(patch, kind).append(node._backend._process.pid)
+            kill_raft_when_sent(patch, kind).append(node.group.backend._process.pid)
             asked = asyncio.ensure_future(node.snapshot())
             with pytest.raises(EngineError):
                 await node.wait_stopped()
@@ -203,8 +203,8 @@ def test_raft_dies_in_the_middle_of_a_restore(play):
         second = nodes.make(address=node.config.address, machine=Slow())
         nodes.running.append(second)
         started = asyncio.ensure_future(second.start())
-        await until(lambda: hasattr(second._backend, "_process"))
-        victim.append(second._backend._process.pid)
+        await until(lambda: hasattr(second.group.backend, "_process"))
+        victim.append(second.group.backend._process.pid)
         with pytest.raises(EngineError):
             await started
         await second.stop()
@@ -224,7 +224,7 @@ def test_raft_dies_when_a_restore_is_done(play, monkeypatch):
             send = SnapshotConnection.send
 
             def dead_before_it_hears(self, kind, body=b""):
-                os.kill(second._backend._process.pid, signal.SIGKILL)
+                os.kill(second.group.backend._process.pid, signal.SIGKILL)
                 send(self, kind, body)
 
             patch.setattr(SnapshotConnection, "send", dead_before_it_hears)
@@ -241,7 +241,7 @@ def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(play):
     class Fatal(Journal):
         def restore(self, chunks):
             for _ in chunks:
-                os.kill(follower._backend._process.pid, signal.SIGKILL)
+                os.kill(follower.group.backend._process.pid, signal.SIGKILL)
 
     async def scenario(nodes):
         nonlocal follower
@@ -267,7 +267,9 @@ def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(play):
 def test_raft_dies_while_the_node_stops(play, monkeypatch):
     async def scenario(nodes):
         node = await filled(nodes, 5)
-        node._backend._send_request = lambda _request, _told: os.kill(node._backend._process.pid, signal.SIGKILL)
+        node.group.backend._send_request = lambda _request, _told: os.kill(
+            node.group.backend._process.pid, signal.SIGKILL
+        )
         await node.stop()
         await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
@@ -279,7 +281,7 @@ def test_an_entry_that_comes_twice_or_not_at_all_stops_the_node(play, monkeypatc
         for name, shift, text in (("a", -1, "applied twice"), ("b", 1, "skipped")):
             node = await nodes.led(name, snapshots=small(1000))
             await node.propose(b"x")
-            node._backend._next += -shift
+            node.group.backend._next += -shift
             with pytest.raises(MatchEngineError):
                 await node.propose(b"y")
             with pytest.raises(EngineError, match=text):

@@ -23,7 +23,7 @@ ENGINES = ["matchengine", pytest.param("hashicorp", marks=pytest.mark.long)]
 
 
 def set_clock(node, offset_ns):
-    node.clock.read_ns = lambda: time.time_ns() + offset_ns
+    node.group.clock.read_ns = lambda: time.time_ns() + offset_ns
 
 
 def days_off(node):
@@ -80,7 +80,7 @@ def test_a_node_that_leads_before_its_first_comparison_stamps_nothing(play, engi
         set_clock(c, DAY_NS)
         first = asyncio.get_running_loop().create_future()
         c.on_leadership(lambda leading: leading and first.set_result(c.propose(b"at once")))
-        assert c.clock.offset_ns is None
+        assert c.group.clock.offset_ns is None
         await a.transfer_leadership("c")
         with pytest.raises(NotLeaderError):
             await (await first)
@@ -150,7 +150,7 @@ def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_across_a
         await b.stop()
         for seconds, is_confirmed in ((10, True), (20, True), (1000, False)):
             monkeypatch.setattr(clock_watch, "time", both_clocks_later(seconds * 10**9))
-            await a.clock._compare(is_urgent=False)
-            assert bool(a.now_ns()) is is_confirmed
+            await a.group.clock._compare(is_urgent=False)
+            assert bool(a.group.now_ns()) is is_confirmed
 
     play(scenario, "matchengine")

@@ -12,7 +12,7 @@ import pytest
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.host import raft_node
+from matchengine.replication.host import group, host
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.slices import slices
@@ -115,7 +115,7 @@ class ClusterNode(RaftNode):
         self.cluster = cluster
         self.address = address
         super().__init__(NodeConfig(name, address, "nowhere"), cluster.machine, [serve(*cluster.services(self))])
-        self.engine = self._backend
+        self.engine = self.group.backend
         self.engine.execute = self._execute
 
     def _execute(self, data):
@@ -170,15 +170,15 @@ class FaultyStream:
 @pytest.fixture
 def memory_cluster(monkeypatch):
     """``async with memory_cluster(3) as cluster``."""
-    monkeypatch.setattr(
-        raft_node, "make_backend", lambda config, machine, node, _tls: MemoryBackend(node.cluster.log, config, node)
-    )
-    monkeypatch.setattr(raft_node, "_FAREWELL_S", 0)
+    monkeypatch.setattr(host, "_FAREWELL_S", 0)
     monkeypatch.setattr(slices, "__kwdefaults__", {**slices.__kwdefaults__, "size": SLICE_BYTES})
 
     @contextlib.asynccontextmanager
     async def make(size, kind=MemoryCluster, **options):
         cluster = kind(**options)
+        monkeypatch.setattr(
+            group, "make_backend", lambda config, _, told, _tls: MemoryBackend(cluster.log, config, told)
+        )
         try:
             await cluster.start(size)
             yield cluster

@@ -17,7 +17,7 @@ from matchengine.errors import RefusedError
 from matchengine.replication.client import cluster_check, waiting
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.host import raft_node
+from matchengine.replication.host import host
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.types import Server
 from matchengine.replication.sessions import SessionMachine
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.integration
 @pytest.fixture
 def play(tmp_path, monkeypatch):
     """``play(scenario)`` runs ``scenario(found)``; ``await found()`` is the only node of a new exchange with ACME."""
-    monkeypatch.setattr(raft_node, "_FAREWELL_S", 0)
+    monkeypatch.setattr(host, "_FAREWELL_S", 0)
     nodes = []
 
     async def found(address=None, **settings):

@@ -7,7 +7,7 @@ import logging
 import pytest
 from grpc._cython.cygrpc import ExecuteBatchError
 
-from matchengine.replication.host.grpc_log import quiet_grpc
+from matchengine.replication.host.run_node import tune_interpreter
 
 GRPC = logging.getLogger("grpc._cython.cygrpc")
 
@@ -20,8 +20,8 @@ def log_as_grpc_does(error: Exception) -> None:
 
 
 def test_an_answer_to_a_caller_that_has_gone_leaves_no_error(caplog: pytest.LogCaptureFixture) -> None:
-    quiet_grpc()
-    quiet_grpc()
+    tune_interpreter()
+    tune_interpreter()
     with caplog.at_level(logging.DEBUG):
         log_as_grpc_does(ExecuteBatchError("SendMessageOperation"))
     assert [(r.levelname, r.exc_info) for r in caplog.records] == [("DEBUG", None)]
@@ -29,7 +29,7 @@ def test_an_answer_to_a_caller_that_has_gone_leaves_no_error(caplog: pytest.LogC
 
 
 def test_any_other_error_stays(caplog: pytest.LogCaptureFixture) -> None:
-    quiet_grpc()
+    tune_interpreter()
     log_as_grpc_does(ValueError("a fault of ours"))
     assert [r.levelname for r in caplog.records] == ["ERROR"]
     assert "a fault of ours" in caplog.text

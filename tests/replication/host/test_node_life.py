@@ -20,8 +20,9 @@ from matchengine.errors import RefusedError, StoppedError, StorageError, Unknown
 from matchengine.replication.backends.native import native_backend
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import Execution
-from matchengine.replication.host import raft_node
-from matchengine.replication.host.raft_node import RaftNode, membership_hint
+from matchengine.replication.host import host
+from matchengine.replication.host.host import membership_hint
+from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.messages import InstallSnapshot
 from matchengine.replication.raft.raft import Raft
 from matchengine.replication.raft.ready import SoftState
@@ -135,12 +136,12 @@ def test_a_node_that_fails_while_it_starts_leaves_nothing_running(
         failing = node(tmp_path, Counter())
 
         def fail(*_: object) -> None:
-            failing._backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+            failing.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
 
-        monkeypatch.setattr(raft_node, "add_port", fail)
+        monkeypatch.setattr(host, "add_port", fail)
         with pytest.raises(StorageError, match="gone"):
             await failing.start()
-        assert all(task.cancelling() for task in failing._companions)
+        assert all(task.cancelling() for task in failing._host._tasks)
 
     run(scenario())
 
@@ -161,7 +162,7 @@ def test_stopping_a_node_that_never_ran_does_nothing(tmp_path: Path, run: Run) -
 def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client of a node that stops must hear something after which it tries another node."""
     # Client and node share a loop here, which a busy machine can stop for longer than the usual farewell.
-    monkeypatch.setattr(raft_node, "_FAREWELL_S", 1.5)
+    monkeypatch.setattr(host, "_FAREWELL_S", 1.5)
 
     async def scenario() -> None:
         running = await led(node(tmp_path, Counter()))
@@ -255,10 +256,10 @@ def test_a_disk_that_fails_while_the_node_hands_over_is_not_a_clean_stop(tmp_pat
         running = await led(node(tmp_path, Counter()))
 
         async def hand_over(_target: str | None = None) -> None:
-            running._backend.stop(StorageError("the disk is gone"))
+            running.group.backend.stop(StorageError("the disk is gone"))
             raise RefusedError("nobody there")
 
-        running.transfer_leadership = hand_over  # type: ignore[method-assign]
+        running.group.transfer_leadership = hand_over  # type: ignore[method-assign]
         await running.stop()
         with pytest.raises(StorageError, match="gone"):
             await running.wait_stopped()
@@ -271,14 +272,14 @@ def test_a_node_whose_files_cannot_be_closed_stops_all_the_same(tmp_path: Path, 
 
     async def scenario() -> None:
         running = await led(node(tmp_path, Counter()))
-        close = running._backend.close
+        close = running.group.backend.close
 
         async def fail() -> None:
             await close()
             raise OSError("input/output error")
 
-        running._backend.close = fail  # type: ignore[method-assign]
-        running._backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+        running.group.backend.close = fail  # type: ignore[method-assign]
+        running.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
         async with asyncio.timeout(5):
             with pytest.raises(StorageError, match="gone"):
                 await running.wait_stopped()

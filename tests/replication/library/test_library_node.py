@@ -56,7 +56,7 @@ def test_the_first_leader_of_several_founders_puts_the_levels_in_force(play):
     """Whichever it is, also after a restart; once there is a command, no founder does it any more."""
 
     def has_founded(node):
-        return node._raft._backend.has_founded
+        return node._raft.group.backend.has_founded
 
     async def scenario(cluster):
         (alone,) = await cluster.start("a")

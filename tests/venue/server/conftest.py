@@ -22,7 +22,7 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.host import raft_node
+from matchengine.replication.host import group
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Entry, Role, Server, Suffrage
@@ -194,16 +194,19 @@ class ServedNode(RaftNode):
 
     def __init__(self, machine: StateMachine) -> None:
         super().__init__(NodeConfig("node1", "127.0.0.1:7001", Path("nowhere")), machine)
-        self.engine = self._backend
+        self.engine = self.group.backend
         self.read_indexes = 0
         self.served_at = ""
-        self._was_started = self._running = True
-        self.clock.stamp_ns = self.clock.read_ns  # only a real start compares clocks
+        self.group.has_opened = True
+        self.group.ask_read_index = self.ask_read_index
+        self.group.clock.stamp_ns = self.group.clock.read_ns  # only a real start compares clocks
         self.lead(True)
 
-    @property
-    def _loop(self) -> asyncio.AbstractEventLoop:
-        return asyncio.get_running_loop()
+    def __setattr__(self, name: str, value: Any) -> None:
+        """What a test replaces in the node, it replaces in its group as well."""
+        super().__setattr__(name, value)
+        if name in ("config", "machine") and hasattr(self, "group"):
+            setattr(self.group, name, value)
 
     def lead(self, leading: bool, leader_id: str = "node1", leader_address: str = "127.0.0.1:7001") -> None:
         """Start or cease to lead."""
@@ -223,13 +226,12 @@ class ServedNode(RaftNode):
 
     def stop_companions(self) -> None:
         """End what services run beside the node."""
-        for task in self._companions:
-            task.cancel()
+        self._host._cancel_tasks()
 
 
 @pytest.fixture(autouse=True)
 def _engine_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(raft_node, "make_backend", lambda config, _machine, node, _tls: ServedBackend(config, node))
+    monkeypatch.setattr(group, "make_backend", lambda config, _machine, node, _tls: ServedBackend(config, node))
 
 
 @pytest.fixture

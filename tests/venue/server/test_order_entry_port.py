@@ -356,7 +356,7 @@ async def test_a_node_that_stops_sends_its_clients_to_another(open_desk):
     async with open_desk() as desk:
         trader, late = await desk.connect(), await desk.connect()
         await trader.open()
-        desk.node._stopping = True
+        desk.node._host._closing = asyncio.Future()
         desk.node.lead(False, "", "")
         for each in (trader, late):
             error = await each.refusal()

@@ -12,16 +12,15 @@ import contextlib
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
-from typing import Final, Protocol
+from collections.abc import Callable, Container, Mapping
+from typing import Final
 
 import grpc
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
-from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.backend import Done, EngineStatus, Failure
-from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.auth.directory import Credentials, current
+from matchengine.replication.contracts.backend import Done, Failure
+from matchengine.replication.host.peer_calls import LocalMember
 from matchengine.replication.raft.types import Server, ServerId
 from matchengine.replication.replica.clock_comparison import (
     ClockReading,
@@ -47,31 +46,10 @@ _VALID_NS: Final = 15_000_000_000
 _MAX_WAITING: Final = 65_536
 
 
-class ComparingNode(Protocol):
-    """What the watch needs of its node; see :class:`matchengine.RaftNode`."""
-
-    config: NodeConfig
-    machine: StateMachine
-    tls: TlsDirectory | None
-
-    @property
-    def is_leader(self) -> bool:
-        """Whether this node leads, as far as it knows."""
-        ...
-
-    async def status(self) -> EngineStatus:
-        """The current status of this node."""
-        ...
-
-    async def transfer_leadership(self, target: str | None = None) -> None:
-        """Hand leadership to ``target``."""
-        ...
-
-
 class ClockWatch:
     """The clock of ``node``.  All methods run on its event loop."""
 
-    def __init__(self, node: ComparingNode) -> None:
+    def __init__(self, node: LocalMember) -> None:
         self._node = node
         self._comparison: Comparison | None = None
         self._valid_until_ns = 0
@@ -79,6 +57,8 @@ class ClockWatch:
         #: Set when this node may be a leader whose clock is not confirmed.
         self._doubt = asyncio.Event()
         self._was_wrong = False
+        #: Channels whose last call was answered.  A call takes its channel out, so that none is closed under it.
+        self._idle: dict[tuple[Server, Credentials | None], grpc.aio.Channel] = {}
 
     def read_ns(self) -> int:
         """The machine's wall clock, right or wrong."""
@@ -161,7 +141,8 @@ class ClockWatch:
             return
         own_id, voters = self._node.config.id, configuration.voters()
         answers: dict[ServerId, ClockReading | None] = {}
-        others = (server for server in configuration.servers if server.id in voters and server.id != own_id)
+        others = [server for server in configuration.servers if server.id in voters and server.id != own_id]
+        await self.close(keep=[(server, current(self._node.tls)) for server in others])
         asking = [asyncio.create_task(self._ask(server, answers, is_urgent)) for server in others]
         try:
             for answered in asyncio.as_completed(asking):
@@ -180,18 +161,28 @@ class ClockWatch:
             self._comparison = found
 
     async def _ask(self, server: Server, answers: dict[ServerId, ClockReading | None], is_urgent: bool) -> None:
-        async with peer_channel(server.address, _ASK_S, self._node.tls, server.id) as channel:
-            asked_ns = time.monotonic_ns()
-            try:
-                told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
-            except grpc.aio.AioRpcError as error:
-                is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or one of HashiCorp's own
-                # Having led all this time, the node has a majority: HashiCorp Raft votes also for a node that hangs.
-                hangs = error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and is_urgent and self._node.is_leader
-                if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
-                    answers[server.id] = None
-            else:
-                answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
+        key = (server, current(self._node.tls))
+        channel = self._idle.pop(key, None) or peer_channel(server.address, _ASK_S, self._node.tls, server.id)
+        asked_ns = time.monotonic_ns()
+        try:
+            told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
+        except grpc.aio.AioRpcError as error:
+            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or one of HashiCorp's own
+            # Having led all this time, the node has a majority: HashiCorp Raft votes also for a node that hangs.
+            hangs = error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and is_urgent and self._node.is_leader
+            if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
+                answers[server.id] = None
+        else:
+            answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
+            self._idle.setdefault(key, channel)
+        finally:
+            if self._idle.get(key) is not channel:
+                await channel.close()  # after a failure it would back off, while a new one connects at once
+
+    async def close(self, keep: Container[object] = ()) -> None:
+        """Close the idle channels, except those whose key is in ``keep``."""
+        for channel in [self._idle.pop(key) for key in list(self._idle) if key not in keep]:
+            await channel.close()
 
     def _judge(
         self, voters: tuple[ServerId, ...], answers: Mapping[ServerId, ClockReading | None]

@@ -5,18 +5,15 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_name
-from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.cluster_identity import new_identity
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.backend import EngineStatus, Outcome
+from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
-from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.host.peer_calls import ask_levels
+from matchengine.replication.host.peer_calls import LocalMember, ask_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index, Server
 from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
@@ -43,48 +40,13 @@ class Upgrade(msgspec.Struct, frozen=True):
     members: tuple[MemberLevels, ...]
 
 
-class LeveledNode(Protocol):
-    """What the feature levels need of their node; see :class:`matchengine.RaftNode`."""
-
-    config: NodeConfig
-    machine: StateMachine
-    tls: TlsDirectory | None
-
-    @property
-    def is_leader(self) -> bool:
-        """Whether this node leads, as far as it knows."""
-        ...
-
-    @property
-    def leader_id(self) -> str:
-        """Id of the known leader, or ``""``."""
-        ...
-
-    @property
-    def leader_address(self) -> str:
-        """Address of the known leader, or ``""``."""
-        ...
-
-    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
-        """Replicate one entry for the session table; the future gets its index and result."""
-        ...
-
-    async def read_index(self) -> Index:
-        """Wait until a read of the machine is linearizable; raises NotLeaderError without a leader."""
-        ...
-
-    async def status(self) -> EngineStatus:
-        """The current status of this node."""
-        ...
-
-
 class FeatureLevels:
     """All methods run on the node's event loop.
 
     ``begin_at`` is the level of a cluster that this node founds; ``has_founded`` tells whether it did.
     """
 
-    def __init__(self, node: LeveledNode, has_founded: Callable[[], bool], begin_at: Levels | None = None) -> None:
+    def __init__(self, node: LocalMember, has_founded: Callable[[], bool], begin_at: Levels | None = None) -> None:
         self._node = node
         self._has_founded = has_founded
         #: Held while members are asked, so that none joins between the answers and the entry that raises the levels.

@@ -1,4 +1,4 @@
-"""Calls to other nodes, apart from Raft: for the leader's read index, and for what any node reports about itself.
+"""What a member asks of itself, and of its peers apart from Raft: the leader's read index, and any node's status.
 
 Leaders on HashiCorp Raft have no Peer service, so their read index comes from a barrier over RaftAdmin.
 """
@@ -8,23 +8,80 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Coroutine
-from typing import Any
+from typing import Any, Protocol, TypeVar
 
 import grpc
 import msgspec
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.auth.directory import TlsDirectory, current
-from matchengine.replication.contracts.backend import Failure, Settle
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.host.futures import settler
+from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.raft.types import Index
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.v1.cluster_pb2 import ReadIndexRequest, StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
+
+T = TypeVar("T")
+
+
+class LocalMember(Protocol):
+    """What the clock watch and the feature levels need of their :class:`~host.group.Group`."""
+
+    config: NodeConfig
+    machine: StateMachine
+    tls: TlsDirectory | None
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether this node leads, as far as it knows."""
+        ...
+
+    @property
+    def leader_id(self) -> str:
+        """Id of the known leader, or ``""``."""
+        ...
+
+    @property
+    def leader_address(self) -> str:
+        """Address of the known leader, or ``""``."""
+        ...
+
+    def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
+        """Replicate one entry for the session table; the future gets its index and result."""
+        ...
+
+    async def read_index(self) -> Index:
+        """Wait until a read of the machine is linearizable; raises NotLeaderError without a leader."""
+        ...
+
+    async def status(self) -> EngineStatus:
+        """The current status of this node."""
+        ...
+
+    async def transfer_leadership(self, target: str | None = None) -> None:
+        """Hand leadership to ``target``."""
+        ...
+
+
+def settler(future: asyncio.Future[T]) -> Settle[T]:
+    """A callback that completes ``future``, unless it was cancelled."""
+
+    def settle(result: T | Failure) -> None:
+        if future.done():
+            return
+        if isinstance(result, Failure):
+            future.set_exception(result.error)
+        else:
+            future.set_result(result)
+
+    return settle
 
 
 class LeaderReader:

@@ -51,7 +51,7 @@ class PeerService(PeerServicer):
     @unary
     async def ReadClock(self, _request: cluster_pb2.ReadClockRequest) -> cluster_pb2.ReadClockResponse:
         """Another member compares its clock with this one."""
-        return cluster_pb2.ReadClockResponse(time_ns=self._node.clock.read_ns())
+        return cluster_pb2.ReadClockResponse(time_ns=self._node.group.clock.read_ns())
 
 
 class ClusterService(ClusterServicer):
@@ -66,7 +66,7 @@ class ClusterService(ClusterServicer):
         """This node's status; the state hash is that at ``applied_index``."""
         applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
         status = await self._node.status()
-        levels, offset_ns = self._node.feature_levels, self._node.clock.offset_ns
+        levels, offset_ns = self._node.feature_levels, self._node.group.clock.offset_ns
         own = current(self._node.tls)
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         return cluster_pb2.StatusResponse(

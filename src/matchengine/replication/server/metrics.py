@@ -179,7 +179,7 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
 
 
 def _of_time(node: RaftNode) -> Iterator[Metric]:
-    offset_ns = node.clock.offset_ns
+    offset_ns = node.group.clock.offset_ns
     text = "How far this node's clock is ahead of the cluster's time; negative if it is behind."
     yield _family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
     own = current(node.tls)

@@ -21,7 +21,7 @@ _TIMEOUT_S: Final = 5.0
 
 
 class MetricsPort:
-    """Listens at ``address``; see :class:`matchengine.replication.host.raft_node.Endpoint`."""
+    """Listens at ``address``; see :class:`matchengine.replication.host.host.Endpoint`."""
 
     def __init__(self, node: RaftNode, address: str) -> None:
         self._page = MetricsPage(node)
@@ -31,7 +31,7 @@ class MetricsPort:
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
-        """See :class:`matchengine.replication.host.raft_node.Endpoint`."""
+        """See :class:`matchengine.replication.host.host.Endpoint`."""
         host, _, port = self._address.rpartition(":")
         try:
             self._server = await asyncio.start_server(
@@ -41,7 +41,7 @@ class MetricsPort:
             raise OSError(await asyncio.to_thread(bind_failure, "metrics", self._address)) from error
 
     async def stop(self) -> None:
-        """See :class:`matchengine.replication.host.raft_node.Endpoint`."""
+        """See :class:`matchengine.replication.host.host.Endpoint`."""
         if self._server is not None:
             self._server.close()
             for connection in tuple(self._connections):

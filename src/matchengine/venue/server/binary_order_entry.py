@@ -66,7 +66,7 @@ class BinaryOrderEntry:
     def propose(self, session_id: int, orders: Orders, done: Done) -> None:
         """See :class:`matchengine.replication.ingress.order_connection.OrderEntry`."""
         command = SessionCommand(session_id, orders.sequence, orders.acknowledged, orders.batch)
-        propose_checked(self._node, self._machine, command, done)
+        propose_checked(self._node.group, self._machine, command, done)
 
     def ask(
         self, request: Open | Resume | KeepAlive | Close, session_id: int, caller: str, done: Settle[SessionReply]

@@ -44,7 +44,7 @@ _SOCKET_OPTIONS: Final = (
 
 
 class OrderEntryPort:
-    """Listens at ``address``; see :class:`matchengine.replication.host.raft_node.Endpoint`."""
+    """Listens at ``address``; see :class:`matchengine.replication.host.host.Endpoint`."""
 
     def __init__(self, node: RaftNode, address: str, rate: OrderRate) -> None:
         self.order_entry = BinaryOrderEntry(node, rate)
@@ -63,7 +63,7 @@ class OrderEntryPort:
         node.add_metric("order_entry_connections", "Open connections for binary orders.", lambda: len(self._clients))
 
     async def start(self) -> None:
-        """See :class:`matchengine.replication.host.raft_node.Endpoint`."""
+        """See :class:`matchengine.replication.host.host.Endpoint`."""
         host, _, port = self._address.rpartition(":")
         loop = asyncio.get_running_loop()
         try:
@@ -73,10 +73,10 @@ class OrderEntryPort:
         except OSError as error:
             raise OSError(await asyncio.to_thread(bind_failure, "order_entry", self._address)) from error
         self._node.run_until_stopped(self._watch())
-        self._node.connection_limits.memory.ports.append(self._connections)
+        self._node.admission.connections.memory.ports.append(self._connections)
 
     async def stop(self) -> None:
-        """See :class:`matchengine.replication.host.raft_node.Endpoint`."""
+        """See :class:`matchengine.replication.host.host.Endpoint`."""
         self._is_stopping = True
         if self._server is not None:
             self._server.close()

@@ -1,0 +1,316 @@
+"""One replicated group as one of its members sees it: the log, the state machine, proposals, reads and membership.
+
+Rules of this file.  A group knows no port, client or quota.  Entries reach the backend in the order of the calls: what
+waits for a group commit is sent before any other entry.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any, TypeVar
+
+from matchengine.errors import (
+    BusyError,
+    MachineError,
+    MatchEngineError,
+    NotLeaderError,
+    RefusedError,
+    StoppedError,
+    text_of,
+)
+from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.backends.choose import make_backend
+from matchengine.replication.backends.cluster_identity import keep_identity
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.host.clock_watch import ClockWatch
+from matchengine.replication.host.feature_levels import FeatureLevels
+from matchengine.replication.host.grouped_proposals import GroupedProposals
+from matchengine.replication.host.loop_scheduler import LoopScheduler
+from matchengine.replication.host.measurements import MeasuredMachine, Measurements
+from matchengine.replication.host.peer_calls import LeaderReader, settler
+from matchengine.replication.ingress import linearizable_read
+from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.raft.proposals import ChangeMembership
+from matchengine.replication.raft.ready import SoftState
+from matchengine.replication.raft.types import Index, Role, ServerId, Term
+from matchengine.replication.sessions import SessionCommand, SessionMachine
+from matchengine.util.shielding import shield
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+
+class Group:
+    """This node's replica of ``machine``; ``on_failure(error)`` is called if the backend stops by itself."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        machine: StateMachine,
+        tls: TlsDirectory | None,
+        on_failure: Callable[[Exception], None],
+    ) -> None:
+        self.config, self.machine, self.tls = config, machine, tls
+        self.measurements = Measurements() if config.metrics else None
+        if self.measurements is not None and isinstance(machine, SessionMachine):
+            machine = MeasuredMachine(machine, self.measurements)
+        self.clock = ClockWatch(self)
+        self.backend = make_backend(config, machine, self, tls)
+        self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
+        scheduler = LoopScheduler()
+        #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
+        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
+        self._proposals = GroupedProposals(self._propose, scheduler)
+        self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
+        self._on_failure = on_failure
+        self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
+        self._logged_leader: tuple[Term, ServerId] = (0, "")
+        self._leading = self._has_left = self.has_opened = False
+
+    # --- life ------------------------------------------------------------------------------
+
+    async def open(self) -> None:
+        """Open the data directory, and take part in the cluster."""
+        await self.backend.open()
+        self.has_opened = True
+
+    def tasks(self) -> Iterator[Coroutine[Any, Any, None]]:
+        """What has to run beside the open group, until it is cancelled."""
+        if isinstance(self.machine, SessionMachine):
+            yield keep_identity(self.machine, self.backend)
+        yield self.clock.keep_comparing()
+        yield self.clock.settle_doubts()
+
+    def leave(self) -> None:
+        """End Raft; what is in flight or comes later fails with StoppedError."""
+        self.backend.stop(StoppedError("the node was asked to stop"))
+        asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a watcher must not prevent this
+        self._has_left = True
+
+    async def close(self) -> None:
+        """Close the channels to peers, and the data directory."""
+        try:
+            await self._reader.close()
+            await self.clock.close()
+        finally:
+            await self.backend.close()
+
+    # --- the backend's listener ------------------------------------------------------------
+
+    def now_ns(self) -> int:
+        """See :class:`contracts.backend.Listener`."""
+        return self.clock.stamp_ns()
+
+    def stopped(self, error: Exception) -> None:
+        """See :class:`contracts.backend.Listener`."""
+        if isinstance(error, StoppedError):
+            return  # the node was asked to stop
+        # The log shows where a program failed.  For a failure of the environment, the text is enough.
+        is_fault = isinstance(error, MachineError) or not isinstance(error, MatchEngineError)
+        fields = {"node": self.config.id, "error": text_of(error)}
+        logger.critical("node %(node)s stops: %(error)s", fields, exc_info=error if is_fault else None)
+        self._on_failure(error)
+
+    def soft_state_changed(self, state: SoftState) -> None:
+        """See :class:`contracts.backend.Listener`."""
+        if self.measurements is not None:
+            self.measurements.note(state)
+        leading, fields = state.role is Role.LEADER, {"node": self.config.id, "term": state.term}
+        if leading is not self._leading:
+            text = f"node %(node)s {'leads' if leading else 'no longer leads'} in term %(term)d"
+            text += ": %(reason)s" if state.reason else ""
+            logger.info(text, {**fields, "reason": state.reason})
+            self._set_leading(leading)
+        if not leading and state.leader_id and (state.term, state.leader_id) != self._logged_leader:
+            self._logged_leader = (state.term, state.leader_id)
+            text = "node %(node)s follows %(leader)s at %(address)s in term %(term)d"
+            logger.info(text, {**fields, "leader": state.leader_id, "address": state.leader_address})
+
+    def _set_leading(self, leading: bool) -> None:
+        if leading is not self._leading:
+            self._leading = leading
+            if leading:
+                self.feature_levels.begin()  # before any watcher: it is the first command
+            for watcher in self._watchers:
+                watcher(leading)
+
+    # --- proposals and members -------------------------------------------------------------
+
+    def propose(self, data: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
+        """Replicate one command (at most ``MAX_ENTRY_BYTES``); the future gets its index and result.
+
+        ``extensions`` travel with the entry and mean nothing to this library, as in HashiCorp's Raft.
+        The future raises NotLeaderError, BusyError, RefusedError or StoppedError if the command was not executed, and
+        UnknownOutcomeError if it may still take effect.
+
+        The call itself raises RefusedError for a machine with sessions, such as that of a :class:`matchengine.Node`.
+        """
+        if isinstance(self.machine, SessionMachine):
+            raise RefusedError(
+                f"propose: node {self.config.id} executes commands in client sessions only; "
+                "send the command through Node.client() or a matchengine.Client"
+            )
+        return self._ask(lambda done: self._proposals.propose(data, done, extensions))
+
+    def propose_envelope(self, envelope: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
+        """Replicate an entry of :mod:`matchengine.replication.sessions.envelopes`; for the library's own services.
+
+        The result is the session table's answer, whose status the caller checks.  The future raises as that of
+        :meth:`propose`.
+        """
+        self._send_waiting()
+        return _future_of(lambda done: self._propose(envelope, done, extensions))
+
+    def propose_command(self, command: SessionCommand) -> asyncio.Future[Outcome]:
+        """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.
+
+        Small commands of many sessions may share an entry.  Those of one session keep the order of the calls, and no
+        entry that :meth:`propose_envelope` or :meth:`barrier` appends later overtakes them.
+        """
+        return _future_of(lambda done: self.commands.propose(command, done))
+
+    async def barrier(self) -> Index:
+        """Wait until everything proposed before has been applied here; returns the index."""
+        self._send_waiting()
+        return await self._index(lambda done: self._with_stamp(lambda: self.backend.replica.barrier(done), done))
+
+    async def change_membership(self, change: ChangeMembership) -> Index:
+        """Add, demote or remove one server; returns the index of the new configuration.
+
+        RefusedError when a server to be added says that it is too old for the cluster's feature level.
+        """
+        self._send_waiting()
+        return await self.feature_levels.change_membership(
+            change, lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done))
+        )
+
+    async def transfer_leadership(self, target: str | None = None) -> None:
+        """Hand leadership to ``target``, or to the voter that is furthest ahead."""
+        self._send_waiting()
+        await self._index(lambda done: self.backend.replica.transfer_leadership(target, done))
+
+    def _send_waiting(self) -> None:
+        self.commands.send_waiting()
+        self._proposals.send_waiting()
+
+    def _propose(self, data: bytes, done: Done, extensions: bytes = b"") -> None:
+        if self.measurements is not None:
+            done = self.measurements.proposal(done)
+        if not self._leading and self.feature_levels.must_begin:
+            done(Failure(NotLeaderError()))  # the backend may lead already, before this node was told
+        else:
+            self._with_stamp(lambda: self.backend.replica.propose(data, done, extensions), done)
+
+    def _with_stamp(self, propose: Callable[[], None], done: Done) -> None:
+        """Call ``propose()`` as soon as this node's clock may stamp its entry."""
+        if not self.clock.must_wait or self._has_left:
+            propose()  # a backend that has stopped says so
+        elif self._leading:
+            self.clock.hold(propose, done)
+        else:
+            done(Failure(NotLeaderError(self.leader_id, self.leader_address)))
+
+    # --- reads -----------------------------------------------------------------------------
+
+    async def read_index(self) -> Index:
+        """Wait until a read of :attr:`machine` is linearizable; returns the applied index.
+
+        Read the machine before the next ``await``.  Raises NotLeaderError without a leader.
+        """
+        return await linearizable_read.read_index(self)
+
+    async def wait_applied(self, index: Index) -> Index:
+        """Wait until this node has applied ``index`` and :attr:`machine` may be read; returns the applied index."""
+        return await linearizable_read.wait_readable(self, index)
+
+    async def confirm_read_index(self) -> Index:
+        """Leader only: an index from which reads are linearizable, confirmed by a quorum."""
+        return await self._index(lambda done: self.backend.replica.read_index(done))  # noqa: PLW0108 - none before open
+
+    async def ask_read_index(self, leader_address: str) -> Index:
+        """See :class:`ingress.contracts.ReadSource`."""
+        return await self._reader.read_index(leader_address)
+
+    async def reach(self, index: Index) -> None:
+        """See :class:`ingress.contracts.ReadSource`."""
+        await self._index(lambda done: self.backend.replica.wait_applied(index, done))
+
+    async def snapshot(self) -> Index:
+        """Take a snapshot; a caller that is cancelled waits for its end."""
+        return await shield(self._index(lambda done: self.backend.replica.snapshot(done)))  # noqa: PLW0108 - as above
+
+    async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
+        """The applied index and ``look()``, which runs on a thread; a caller that is cancelled waits for its end."""
+        given_up = threading.Event()
+
+        def look_if_wanted() -> T:
+            if given_up.is_set():
+                raise BusyError("the caller has given up")
+            return look()
+
+        return await shield(self._ask(lambda done: self.backend.replica.examine(look_if_wanted, done)), given_up.set)
+
+    async def _index(self, ask: Callable[[Done], None]) -> Index:
+        return (await self._ask(ask)).index
+
+    def _ask(self, ask: Callable[[Settle[T]], None]) -> asyncio.Future[T]:
+        if not self.has_opened:
+            raise StoppedError(f"node {self.config.id} has not been started; await its start() first")
+        return _future_of(ask)
+
+    # --- status ----------------------------------------------------------------------------
+
+    async def status(self) -> EngineStatus:
+        """The current status of this node."""
+        return await self._ask(self.backend.status)
+
+    def on_leadership(self, callback: Callable[[bool], None]) -> None:
+        """Call ``callback(leading)`` whenever this node starts or ceases to lead."""
+        self._watchers.append(callback)
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether this node leads, as far as it knows."""
+        return self._leading
+
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the node's cluster; ``""`` below library level 4, and before the node has joined it."""
+        return self.feature_levels.cluster_id or (self.backend.cluster_id if self.has_opened else "")
+
+    @property
+    def term(self) -> Term:
+        """The current term, as far as this node knows; 0 before the start."""
+        return self.backend.replica.soft_state.term if self.has_opened else 0
+
+    @property
+    def leader_id(self) -> str:
+        """Id of the known leader, or ``""``."""
+        return self.backend.replica.soft_state.leader_id if self.has_opened else ""
+
+    @property
+    def leader_address(self) -> str:
+        """Address of the known leader, or ``""``."""
+        return self.backend.replica.soft_state.leader_address if self.has_opened else ""
+
+    @property
+    def applied(self) -> Index:
+        """Index of the newest entry that :attr:`machine` has passed."""
+        return self.backend.replica.applied
+
+    @property
+    def machine_is_readable(self) -> bool:
+        """False while a command is half executed, or a snapshot replaces the state."""
+        return self.backend.replica.machine_is_readable
+
+
+def _future_of(ask: Callable[[Settle[T]], None]) -> asyncio.Future[T]:
+    future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+    ask(settler(future))
+    return future

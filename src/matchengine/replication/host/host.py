@@ -1,0 +1,222 @@
+"""The host of a group: its ports, its certificate, its background tasks, and the order of start and stop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Final, Protocol
+
+import grpc
+
+from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.replication.admission.admission import Admission
+from matchengine.replication.admission.expiring_calls import ExpiringCalls
+from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
+from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.backends.choose import reserve_ports
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.host.group import Group
+from matchengine.replication.raft.types import Configuration
+from matchengine.replication.transport.cluster_calls import OtherClusters
+from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
+from matchengine.util.bind_errors import bind_failure
+from matchengine.util.shielding import shield_opening
+
+logger = logging.getLogger(__name__)
+
+#: How long the services answer after Raft has ended.  If the server stopped at once, gRPC would end new calls with
+#: CANCELLED, after which clients do not try another node.
+_FAREWELL_S: Final = 0.1
+
+
+class Endpoint(Protocol):
+    """What a service listens on beside the gRPC server."""
+
+    async def start(self) -> None:
+        """Listen; raises OSError, whose text names the address, the reason and the remedy."""
+        ...
+
+    async def stop(self) -> None:
+        """End all connections; Raft has ended before."""
+        ...
+
+
+class Host:
+    """Runs a group for ``machine``; ``add_services(server)`` is called at the start, before the ports are bound."""
+
+    def __init__(
+        self, config: NodeConfig, machine: StateMachine, add_services: Callable[[grpc.aio.Server], object]
+    ) -> None:
+        self._config, self._add_services = config, add_services
+        self.tls = _open_tls(config)
+        self.group = Group(config, machine, self.tls, self._group_failed)
+        self.admission = Admission(config, self.group.read_index)
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._endpoints: list[Endpoint] = []
+        self._was_started = False
+        self._closing: asyncio.Task[None] | None = None
+        self._failure: Exception | None = None
+        self._left, self._stopped = asyncio.Event(), asyncio.Event()
+
+    def run_until_stopped(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run ``work`` beside the node, for a service; it is cancelled when the node stops."""
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    def add_endpoint(self, endpoint: Endpoint) -> None:
+        """Listen on ``endpoint`` as well, from the node's start to its end; for services, before the start."""
+        self._endpoints.append(endpoint)
+
+    # --- start -----------------------------------------------------------------------------
+
+    async def start(self) -> None:
+        """Bind the ports, open the data directory, and take part in the cluster.
+
+        Raises StorageError (directory unusable), OSError (address unusable), or what stopped the node meanwhile.
+        A node starts once: StoppedError for the second time.
+        """
+        if self._was_started:
+            raise StoppedError(
+                f"node {self._config.id} was started before, and a node starts only once; "
+                "make a new one with the same settings"
+            )
+        self._was_started = True
+        # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
+        with await shield_opening(asyncio.to_thread(reserve_ports, self._config)):
+            await self.group.open()
+        for work in self.group.tasks():
+            self.run_until_stopped(work)
+        try:
+            await self._serve()
+        except BaseException:
+            await self.stop()
+            if self._failure is not None:
+                raise self._failure from None
+            raise
+        if self._failure is not None:
+            self._begin_to_stop()
+            await self.wait_stopped()
+        if hint := membership_hint(self._config, (await self.group.status()).configuration):
+            logger.warning("node %(node)s %(hint)s", {"node": self._config.id, "hint": hint})
+
+    async def _serve(self) -> None:
+        config, group, admission, tls = self._config, self.group, self.admission, self.tls
+        address = group.backend.service_address
+        # Behind HashiCorp's process, which ends TLS and has one connection for all clients, the socket is private.
+        is_forwarded = address.startswith("unix:")
+        self._server = make_server() if is_forwarded else make_server(config.client_open_calls, has_tls=bool(tls))
+        self._server.add_generic_rpc_handlers((OtherClusters(config.id, lambda: group.cluster_id),))
+        identify = None if tls is None else forwarded_caller if is_forwarded else caller
+        observe = None if group.measurements is None else group.measurements.calls.observe
+        expiring = None if tls is None else ExpiringCalls(tls, is_forwarded=is_forwarded)
+        if expiring is not None:
+            self.run_until_stopped(expiring.watch())
+        guard = Guard(identify, admission.calls, admission.connections.calls, observe, expiring)
+        services = services_of(self._server, guard)
+        group.backend.add_to(services)
+        self._add_services(services)
+        try:
+            add_port(self._server, address, None if is_forwarded else tls)
+        except RuntimeError as error:
+            field = "listen" if config.listen else "address"
+            raise OSError(await asyncio.to_thread(bind_failure, field, address)) from error
+        for endpoint in self._endpoints:
+            await endpoint.start()
+        self.run_until_stopped(admission.connections.enforce(address))
+        # gRPC logs an error if its start is cancelled, as by a SIGTERM; the start is quick.
+        await asyncio.shield(self._server.start())
+
+    # --- stop ------------------------------------------------------------------------------
+
+    async def stop(self) -> None:
+        """Hand leadership over if possible, then stop; does nothing if the node does not run."""
+        if self.group.has_opened:
+            await asyncio.shield(self._begin_to_stop())
+
+    async def shutdown(self, linger_s: float) -> None:
+        """Like :meth:`stop`, but the services run for another ``linger_s``; returns when Raft has ended."""
+        self._begin_to_stop(linger_s)
+        await self._left.wait()
+
+    async def wait_stopped(self) -> None:
+        """Return when the node has stopped; raises the error that stopped it, if one did."""
+        await self._stopped.wait()
+        if self._failure is not None:
+            raise self._failure
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether this node was asked to stop, or has failed."""
+        return self._closing is not None
+
+    def _group_failed(self, error: Exception) -> None:
+        self._failure = error
+        if self.group.has_opened:
+            self._begin_to_stop()
+
+    def _begin_to_stop(self, linger_s: float = 0) -> asyncio.Task[None]:
+        self._closing = self._closing or asyncio.create_task(self._close(linger_s))
+        return self._closing
+
+    async def _close(self, linger_s: float) -> None:
+        if self.group.is_leader and self._failure is None:
+            with contextlib.suppress(MatchEngineError, TimeoutError):
+                timeout_s = 2 * self._config.timing.election_timeout_ms / 1000
+                await asyncio.wait_for(self.group.transfer_leadership(), timeout_s)
+        self._cancel_tasks()
+        self.group.leave()
+        self._left.set()
+        await asyncio.sleep(max(linger_s, _FAREWELL_S))
+        for endpoint in self._endpoints:
+            await self._release(endpoint.stop())
+        await self._release(self._server.stop(grace=0.5))
+        await self._release(self.group.close())
+        self._cancel_tasks()  # those of a start that was still in progress
+        self._stopped.set()
+
+    def _cancel_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+
+    async def _release(self, closing: Awaitable[None]) -> None:
+        """Wait for ``closing``; an error must not keep the rest open, nor the process running."""
+        try:
+            await closing
+        except Exception as error:
+            logger.exception("node %(node)s could not close everything", {"node": self._config.id})
+            self._failure = self._failure or error
+
+
+def _open_tls(config: NodeConfig) -> TlsDirectory | None:
+    """The node's certificate; ValueError if it cannot be used, or is for somebody else."""
+    if not config.tls:
+        return None
+    tls = TlsDirectory(config.tls)
+    found = tls.current.identity
+    if found != Identity(AccessRole.NODE, config.id):
+        raise ValueError(
+            f"tls: the certificate in {config.tls} is for {found}, not for node {config.id}; "
+            f"`matchengine cert node {config.id}` makes one"
+        )
+    return tls
+
+
+def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
+    """What keeps a node that has just started from taking part as its operator may expect; ``""`` if nothing does."""
+    if not configuration.servers and config.members:
+        return ""  # the backend has said which cluster it waits for
+    if not configuration.servers:
+        found = "start it with bootstrap or members, or add it to a cluster"
+        return f"belongs to no cluster yet: {found} with `matchengine member add {config.id} {config.address}`"
+    server = configuration.get(config.id)
+    if server is None:
+        return f"is not a member of the cluster in its log: {', '.join(each.id for each in configuration.servers)}"
+    if server.address != config.address:
+        change = f"`matchengine member add {config.id} {config.address}` tells the others"
+        return f"announces {config.address}, but the others reach it at {server.address}: {change}"
+    return ""
