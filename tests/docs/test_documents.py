@@ -106,7 +106,7 @@ def test_the_packed_layout_is_the_documented_one():
     for name, record in sizes.items():
         assert f"### {name}, {record.size} bytes" in text
     assert f"{layout.MAX_BATCH_BYTES:,} bytes, which are {layout.MAX_COMMANDS:,} commands" in text
-    assert f"now **{layout.VERSION}**" in text
+    assert f"version **{layout.VERSION}**" in text
 
 
 def test_the_packed_layout_has_the_number_of_each_reason():

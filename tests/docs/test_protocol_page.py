@@ -114,7 +114,7 @@ def test_every_code_and_status_is_explained(number):
 
 def test_the_limits_are_those_of_the_program():
     limits = (
-        f"protocol version, now **{PROTOCOL_VERSION}**",
+        f"protocol version is **{PROTOCOL_VERSION}**",
         f"| {MAX_REQUEST_LENGTH:,} | greatest length of a client's frame",
         f"| {MAX_RESPONSE_LENGTH:,} | greatest length of a node's frame",
         f"| {SLICE_BYTES:,} bytes | of an answer in one REPORTS frame",
