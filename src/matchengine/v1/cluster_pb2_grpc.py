@@ -146,7 +146,7 @@ class Peer:
 
 
 class QuiescenceStub:
-    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
     def __init__(self, channel):
@@ -163,12 +163,11 @@ class QuiescenceStub:
 
 
 class QuiescenceServicer:
-    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
     def Hold(self, request, context):
-        """Called by the leader. A follower that agrees sends one response, and has slow ticks until either side ends the
-        call.
+        """Always declined: the call ends without a response.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -191,7 +190,7 @@ def add_QuiescenceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Quiescence:
-    """Between nodes on the native engine: a cluster without traffic sends fewer heartbeats (docs/adr/0014).
+    """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
     @staticmethod

@@ -27,8 +27,6 @@ class Loop:
 def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
     engine = NativeBackend(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
     engine._loop = Loop()
-    engine._quiescence = SimpleNamespace(look=lambda: None)
-    engine._ticker = SimpleNamespace(catch_up=lambda: None, adjust=lambda: None)
     log = SimpleNamespace(commit=100 + backlog, last_index=100 + backlog)
     engine.replica = SimpleNamespace(
         soft_state=SimpleNamespace(role=role),
@@ -91,14 +89,3 @@ def test_with_many_large_entries_in_flight_a_node_waits_for_more_events(uncommit
     engine._wake()
     engine._wake()
     assert (len(engine._loop.soon), len(engine._loop.later)) == ((0, 1) if gathers else (1, 0))
-
-
-def test_the_core_knows_the_time_of_every_event():
-    """At rest, ticks wait to be called together; an event comes after those that are due, and may end the rest."""
-    engine, calls = engine_of(steps=1), []
-    engine._ticker = SimpleNamespace(catch_up=lambda: calls.append("ticks"), adjust=lambda: calls.append("adjust"))
-    engine.replica.receive = lambda call, request: calls.append("request")
-    engine.replica.pump = lambda: calls.append("pump")
-    engine._receive(None, None)
-    engine._pump()
-    assert calls == ["ticks", "request", "ticks", "pump", "adjust"]

@@ -21,7 +21,6 @@ from matchengine.replication.contracts.backend import Done, Failure, Outcome, Se
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.messages import (
     Answered,
-    AppendEntries,
     Applied,
     Event,
     Received,
@@ -125,8 +124,6 @@ class Replica:
         self.soft_state = SoftState(Role.FOLLOWER, restored.hard_state.term, "", "")
         self._stopped: Exception | None = None
         self.terms_seen = 0
-        #: The tick in which each server was last sent a heartbeat.
-        self.heartbeat_ticks: dict[ServerId, int] = {}
         self._applier = Applier(
             machine,
             restored.snapshot,
@@ -308,8 +305,6 @@ class Replica:
         self._disk.submit(write, done)
 
     def _send(self, send: Send) -> None:
-        if isinstance(send.request, AppendEntries) and send.request.is_heartbeat:
-            self.heartbeat_ticks[send.to.id] = self.core.now
         self._network.send(send.to, send.request, _Delivery(self, send.to.id, send.request))
 
     def _respond(self, respond: Respond) -> None:

@@ -113,10 +113,6 @@ class GrpcNetwork:
         else:
             self._peer(to).send(pending)
 
-    def urgent_channel(self, to: Server) -> grpc.aio.Channel:
-        """The channel that carries the heartbeats to a peer."""
-        return self._peer(to).urgent_channel
-
     async def close(self) -> None:
         """Close all channels; waiting requests are reported as unanswered."""
         self._closed = True
@@ -178,7 +174,6 @@ class _Peer:
             for_cluster(peer_channel(address, deadlines.connect, tls, server.id), cluster_id) for _ in range(2)
         ]
         self._stub, self._urgent = (RaftTransportStub(channel) for channel in self._channels)
-        self.urgent_channel = self._channels[1]
         self._reachability = Reachability(server.id, address, deadlines.silence, loop.time)
         self._appender = Appender(self._stub, header, self._decode, self._reachability, deadlines.append, loop)
         self._heartbeats = Appender(self._urgent, header, self._decode, self._reachability, deadlines.heartbeat, loop)

@@ -19,19 +19,15 @@ from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.founding import find_running, founding_state, recover_if_asked
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
-from matchengine.replication.backends.native.quiescence import Quiescence
-from matchengine.replication.backends.native.rest import Rest
 from matchengine.replication.backends.native.ticker import Ticker
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.raft.messages import Request
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
 from matchengine.replication.raft.types import EntryType, HardState, Restored, Role
-from matchengine.replication.replica.contracts import InboundCall
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
@@ -56,6 +52,13 @@ _GATHER_S: Final = 0.002
 _LAG_TICKS: Final = 2
 #: The first entry of a cluster and that of each term have no time stamp, so the age of the log is that of a later one.
 _STAMPS_SEARCHED: Final = 64
+
+
+class _NoQuiescence:
+    """Leaders of older versions ask their followers to slow their ticks.  A call without a response declines."""
+
+    async def Hold(self, _request: object, _context: object) -> None:  # noqa: N802
+        """See ``proto/matchengine/v1/cluster.proto``."""
 
 
 class NativeBackend:
@@ -165,9 +168,7 @@ class NativeBackend:
             on_stop=self._stopped,
             on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
         )
-        rest = Rest(self.replica.core, self.replica.heartbeat_ticks)
-        self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick, rest)
-        self._quiescence = Quiescence(self.replica, rest, self._ticker, self._network)
+        self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick)
         self._storage.watch(self._storage_failed)
 
     @property
@@ -188,14 +189,14 @@ class NativeBackend:
         """Add the services that peers call."""
         config, snapshots = self._config, self._storage.snapshots
         identify = None if self._tls is None else calling_node
-        service = RaftTransportService(config.id, config.address, self._receive, snapshots.create, self._loop, identify)
+        receive = self.replica.receive
+        service = RaftTransportService(config.id, config.address, receive, snapshots.create, self._loop, identify)
         add_transport(service, server)
-        add_QuiescenceServicer_to_server(self._quiescence, server)
+        add_QuiescenceServicer_to_server(_NoQuiescence(), server)
 
     def stop(self, error: Exception) -> None:
         """Stop the clock and the replica."""
         self._ticker.stop()
-        self._quiescence.stop()
         self.replica.stop(error)
 
     async def close(self) -> None:
@@ -207,10 +208,6 @@ class NativeBackend:
             await asyncio.to_thread(self._storage.close)
 
     # --- driving the replica ---------------------------------------------------------------
-
-    def _receive(self, call: InboundCall, request: Request) -> None:
-        self._ticker.catch_up()  # the election timer begins at the time of this request
-        self.replica.receive(call, request)
 
     def _wake(self) -> None:
         """There is something to do, which does not wait for a pause between two steps."""
@@ -232,10 +229,7 @@ class NativeBackend:
     def _pump(self) -> None:
         self._pause = None
         try:
-            self._ticker.catch_up()
             has_more = self.replica.pump()
-            self._ticker.adjust()
-            self._quiescence.look()
         except Exception as error:  # noqa: BLE001 - the work may be done in part, so the node has to stop
             self.replica.stop(error)
             return
