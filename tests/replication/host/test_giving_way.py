@@ -76,16 +76,3 @@ def test_what_happens_within_a_step_is_done_in_the_next_turn():
     engine._wake()
     engine._loop.soon.pop()()
     assert (len(engine._loop.soon), len(engine._loop.later)) == (0, 1)
-
-
-@pytest.mark.parametrize(
-    ("uncommitted", "size", "gathers"),
-    [(0, 0, False), (7, 50_000, False), (8, 4096, True), (500, 4096, True), (64, 100, False)],
-)
-def test_with_many_large_entries_in_flight_a_node_waits_for_more_events(uncommitted, size, gathers):
-    engine = engine_of(steps=1)
-    engine.replica.core.log.size = lambda after, upto: (upto - after) * size
-    engine.replica.core.log.last_index += uncommitted
-    engine._wake()
-    engine._wake()
-    assert (len(engine._loop.soon), len(engine._loop.later)) == ((0, 1) if gathers else (1, 0))

@@ -42,12 +42,6 @@ logger = logging.getLogger(__name__)
 _PAUSE_S: Final = 0.002
 #: With so many committed entries to apply, a follower does not pause: under constant load it would fall behind.
 _PAUSE_BACKLOG: Final = 64
-#: With so many entries and bytes that are not known to be committed, a node waits a moment for more events before it
-#: serves the replica, which saves rounds of appends, syncs and answers.  Small commands have waited for each other
-#: before they were proposed (:mod:`matchengine.replication.ingress.grouping`).
-_CROWD: Final = 8
-_CROWD_BYTES: Final = 32 * 1024
-_GATHER_S: Final = 0.002
 #: The first tick may come at once, so two are the fewest that outlast a round of appends.
 _LAG_TICKS: Final = 2
 #: The first entry of a cluster and that of each term have no time stamp, so the age of the log is that of a later one.
@@ -216,15 +210,7 @@ class NativeBackend:
             self._pause, self._pump_due = None, False
         if not self._pump_due:
             self._pump_due = True
-            if self._is_crowded:
-                self._loop.call_later(_GATHER_S, self._pump)
-            else:
-                self._loop.call_soon(self._pump)
-
-    @property
-    def _is_crowded(self) -> bool:
-        log = self.replica.core.log
-        return log.last_index - log.commit >= _CROWD and log.size(log.commit, log.last_index) >= _CROWD_BYTES
+            self._loop.call_soon(self._pump)
 
     def _pump(self) -> None:
         self._pause = None
