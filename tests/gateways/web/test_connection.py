@@ -6,40 +6,33 @@ import time
 from types import SimpleNamespace
 
 import pytest
-from websockets.frames import Frame, Opcode
-from websockets.protocol import Protocol, Side
 
 from matchengine.gateways.web import connection
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.connection import Backlog, Room, WebConnection, parse_request
-from matchengine.gateways.web.frames import text_frame
 from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.limits import RequestLimiter, WebLimits
 from matchengine.gateways.web.request_connection import RequestConnection, texts_of
 from matchengine.gateways.web.shared_feed import SharedFeed
 from matchengine.gateways.web.signatures import payloads_of, sign
-from matchengine.gateways.web.socket_protocol import OUTLET
 
 
 class Socket:
-    """A WebSocket and its protocol.  Takes ``room`` writes, and then no more."""
+    """A WebSocket that takes ``room`` messages, and then no more."""
 
-    client = ("127.0.0.1", 1)
-    unsent_bytes = 0
-    is_pong_overdue = False
-
-    def __init__(self, room):
-        self.scope = {"extensions": {OUTLET: {"protocol": self}}}
+    def __init__(self, room, host="127.0.0.1"):
+        self.client = (host, 1)
         self.sent, self.closed, self.room = [], None, room
-        self.gone = asyncio.Event()
+        self.gone, self.is_full = asyncio.Event(), asyncio.Event()
 
     async def accept(self):
         pass
 
-    def write(self, frames, _shared):
-        self.sent.append(frames)
-        if len(self.sent) > self.room:
-            self.unsent_bytes += sum(map(len, frames))
+    async def send_text(self, text):
+        if len(self.sent) == self.room:
+            self.is_full.set()
+            await asyncio.Event().wait()
+        self.sent.append(text)
 
     async def receive(self):
         await self.gone.wait()
@@ -48,17 +41,10 @@ class Socket:
     async def close(self, code, reason):
         self.closed = (code, reason)
 
-    def abort(self):
-        self.gone.set()
-
 
 def answers_to(client):
-    """The messages for a client since the last call."""
-    client.flush()
-    reader = Protocol(Side.CLIENT)
-    while client._socket.sent:
-        reader.receive_data(b"".join(client._socket.sent.pop(0)))
-    return [json.loads(frame.data) for frame in reader.events_received()]
+    """The messages since the last call, for a client that is not being served."""
+    return [json.loads(client._waiting.popleft()) for _ in range(len(client._waiting))]
 
 
 class Listener(WebConnection):
@@ -71,42 +57,66 @@ class Listener(WebConnection):
         self.has_left = True
 
 
-@pytest.mark.parametrize("size", [0, 125, 126, 65_535, 65_536])
-def test_frames_are_those_of_the_standard(size):
-    assert text_frame(b"x" * size) == Frame(Opcode.TEXT, b"x" * size).serialize(mask=False)
-
-
 def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_BYTES", 10)
+    monkeypatch.setattr(connection, "_MOST_BYTES", 15)
 
     async def use():
-        socket = Socket(room=2)
-        listener = Listener(socket, Backlog())
+        socket, backlog = Socket(room=2), Backlog()
+        listener = Listener(socket, backlog)
         serving = asyncio.create_task(listener.serve())
-        for _ in range(4):
-            listener.push(b"12345", is_urgent=True)
-        assert not socket.gone.is_set(), "two are sent, one is on its way, one waits"
-        listener.push(b"1")
+        listener.push(["12345"] * 3)
+        await socket.is_full.wait()
+        listener.push(["12345"] * 3)
+        assert len(listener._waiting) == 3, "what was sent does not count"
+        listener.push(["1"])
         await asyncio.wait_for(serving, 10)
-        assert (len(socket.sent), listener.has_left) == (3, True)
+        assert (len(socket.sent), listener.has_left, backlog._total) == (2, True, 0)
 
     asyncio.run(use())
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MOST_FOR_ALL", 20)
-    backlog, sockets = Backlog(), [Socket(room=0), Socket(room=0), Socket(room=9)]
-    slow, slower, quick = (Listener(socket, backlog) for socket in sockets)
+    backlog = Backlog()
+    slow, slower = listeners = [Listener(Socket(room=0), backlog) for _ in range(2)]
 
     def dropped_after(*pushes):
         for listener, size in pushes:
-            listener.push(bytes(size), is_urgent=True)
-        return [place for place, socket in enumerate(sockets) if socket.gone.is_set()]
+            listener.push(["x" * size])
+        return [listener for listener in listeners if not listener._waiting]
 
-    assert dropped_after((slow, 5), (slower, 14), (quick, 9)) == [], "what was sent does not wait"
-    assert dropped_after((slow, 2)) == [1]
-    assert dropped_after((slower, 20), (slow, 13)) == [1], "nothing waits for the client that was dropped"
-    assert dropped_after((slow, 1)) == [0, 1]
+    assert dropped_after((slow, 5), (slower, 14)) == []
+    assert dropped_after((slow, 2)) == [slower]
+    assert dropped_after((slower, 20), (slow, 13)) == [slower], "nothing waits for the client that was dropped"
+    assert dropped_after((slow, 1)) == [slow, slower]
+
+
+def test_a_connection_closes_behind_what_waits():
+    async def use():
+        socket, texts = Socket(room=999), [*map(str, range(100))]
+        listener = Listener(socket, Backlog())
+        listener.push(texts)
+        listener.close("a gap")
+        listener.push(["late"])
+        await asyncio.wait_for(listener.serve(), 10)
+        assert (socket.sent, socket.closed) == (texts, (1013, "a gap"))
+
+    asyncio.run(use())
+
+
+def test_a_long_queue_does_not_hold_up_other_clients():
+    async def use():
+        backlog, long, short = Backlog(), Socket(room=9999), Socket(room=0)
+        listeners = [Listener(socket, backlog) for socket in (long, short)]
+        serving = [asyncio.create_task(listener.serve()) for listener in listeners]
+        for listener in listeners:
+            listener.push(["x"] * 1000)
+        await short.is_full.wait()
+        assert 0 < len(long.sent) < 1000
+        for task in serving:
+            task.cancel()
+
+    asyncio.run(use())
 
 
 def test_a_client_that_has_gone_is_forgotten():
@@ -122,7 +132,7 @@ def test_a_client_that_has_gone_is_forgotten():
 
 def test_there_is_room_for_so_many_connections():
     async def use():
-        room, sockets = Room(2), [Socket(room=1) for _ in range(4)]
+        room, sockets = Room(2, 9), [Socket(room=1) for _ in range(4)]
         serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets[:3]]
         await asyncio.wait_for(serving[2], 10)
         assert [socket.closed for socket in sockets[:3]] == [None, None, (1013, "too many connections")]
@@ -132,6 +142,16 @@ def test_there_is_room_for_so_many_connections():
         await asyncio.wait_for(room.serve(Listener(sockets[3], Backlog())), 10)
         assert sockets[3].closed is None
         serving[1].cancel()
+
+    asyncio.run(use())
+
+
+def test_an_address_has_room_for_so_many_connections():
+    async def use():
+        room, sockets = Room(9, 1), [Socket(1, host) for host in ("127.0.0.1", "127.0.0.2", "127.0.0.1")]
+        serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets]
+        await asyncio.wait_for(serving[2], 10)
+        assert [socket.closed for socket in sockets] == [None, None, (1013, "too many connections")]
 
     asyncio.run(use())
 

@@ -101,7 +101,7 @@ def test_symbols_may_differ_in_the_case_only():
     asyncio.run(use())
 
 
-def test_clients_share_frames_and_get_one_write_for_many_events():
+def test_an_event_is_encoded_once_for_all_clients():
     async def use():
         gateway = gateway_of("ACME")
         clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
@@ -110,9 +110,7 @@ def test_clients_share_frames_and_get_one_write_for_many_events():
             answers_to(client)
         gateway.trades["ACME"].publish_all("trade", [1, 2])
         gateway.trades["ACME"].publish("trade", int, 3)
-        await turns()
-        (first,), (second,), _ = (client._socket.sent for client in clients)
-        assert first[0] is second[0]
+        assert clients[0]._waiting[0] is clients[1]._waiting[0]
         assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
         assert answers_to(clients[2]) == [1, 2, 3]
 

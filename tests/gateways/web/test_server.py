@@ -1,19 +1,22 @@
-"""The socket at which the gateway listens, and a client there that reads late."""
+"""The socket at which the gateway listens, and clients there that read late or never."""
 
 import asyncio
 import json
 import socket
+import ssl
 
 import pytest
 from websockets.asyncio.client import connect
 
 from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
-from matchengine.gateways.web import connection
+from matchengine.gateways.web import application, server
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.request_connection import RequestConnection
 from matchengine.gateways.web.server import listen, serving
+from matchengine.replication.auth.authority import found_authority
+from matchengine.replication.auth.identity import AccessRole, Identity
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="only Linux has it")
@@ -28,40 +31,65 @@ def test_the_system_ends_connections_that_take_nothing(monkeypatch):
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
-def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch, runner):
+@pytest.mark.parametrize("scheme", ["ws", "wss"])
+def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch, runner, scheme):
+    certificate, trust, make_server = None, None, server._server
+    if scheme == "wss":
+        directory = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
+        certificate, trust = server.certificate_in(str(directory)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
+
     async def flood(client, _text):
-        while not client._waiting:
-            client.tell({"filling": "x" * 100_000})
-        client.tell({})
+        for number in range(100):
+            client.tell({"number": number, "filling": "x" * 100_000})
 
     async def use():
         (address,) = free_addresses(1)
         async with (
             serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)),
-            connect(f"ws://{address}/ws-api/v3") as client,
+            connect(f"{scheme}://{address}/ws-api/v3", ssl=trust) as client,
             asyncio.timeout(60),
         ):
             await client.send("")
-            while json.loads(await client.recv()):
-                pass
+            assert [json.loads(await client.recv())["number"] for _ in range(100)] == list(range(100))
 
+    monkeypatch.setattr(server, "_server", lambda gateway, _none: make_server(gateway, certificate))
     monkeypatch.setattr(RequestConnection, "received", flood)
     runner(use())
 
 
-def test_a_client_that_reads_no_answers_to_its_pings_is_dropped(tmp_path, monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_BYTES", 1)
+def test_a_client_that_hangs_is_dropped_and_nothing_waits_for_it(tmp_path, monkeypatch):
+    async def use():
+        (address,), left, answers = free_addresses(1), asyncio.Event(), []
+
+        async def flood(client, _text):
+            for number in range(300):
+                answers.append(number)
+                client.tell({"filling": "x" * 100_000})
+                await asyncio.sleep(0)
+
+        monkeypatch.setattr(RequestConnection, "received", flood)
+        monkeypatch.setattr(RequestConnection, "leave", lambda _: left.set())
+        async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)) as gateway:
+            client = await connect(f"ws://{address}/ws-api/v3")
+            client.transport.pause_reading()
+            await client.send("")
+            await asyncio.wait_for(left.wait(), 15)  # sooner than a ping or the system would end it
+            assert (len(answers) < 300, gateway.backlog._total) == (True, 0)
+            client.transport.abort()
+
+    asyncio.run(use())
+
+
+def test_a_client_has_to_finish_the_body_of_its_request(tmp_path, monkeypatch):
+    monkeypatch.setattr(application, "_BODY_TIMEOUT_S", 0.01)
 
     async def use():
-        (address,) = free_addresses(1)
-        listening = listen(address)
-        for size in (socket.SO_SNDBUF, socket.SO_RCVBUF):
-            listening.setsockopt(socket.SOL_SOCKET, size, 65_536)
+        listening = listen(free_addresses(1)[0])
         async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listening):
-            client = await connect(f"ws://{address}/ws", ping_interval=None)
-            client.transport.pause_reading()
-            client.transport.write((b"\x89\xfd" + bytes(4 + 125)) * 100_000)
-            # Sooner than the system and the gateway's own pings would end it.
-            await asyncio.wait_for(client.wait_closed(), 25)
+            reader, writer = await asyncio.open_connection(*listening.getsockname())
+            writer.write(b"POST /api/v3/order HTTP/1.1\r\nHost: here\r\nContent-Length: 2\r\n\r\n")
+            assert (await asyncio.wait_for(reader.read(), 20)).startswith(b"HTTP/1.1 408")
+            writer.close()
 
     asyncio.run(use())

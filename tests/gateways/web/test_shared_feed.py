@@ -90,7 +90,7 @@ def test_an_event_is_made_once_and_only_for_subscribers():
             return {"n": number}
 
         feed.publish("x", event, 1)
-        subscribers = [lambda events, name=name: told.append((name, events.texts[0].decode())) for name in "ab"]
+        subscribers = [lambda events, name=name: told.append((name, events.texts[0])) for name in "ab"]
         for subscriber in subscribers:
             feed.subscribe("x", subscriber)
         feed.publish("x", event, 2)

@@ -87,6 +87,7 @@ def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_p
         await turns()
         told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
         assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
+        await client.serve()
         assert client._socket.closed == (1013, "feed of account 7 has a gap")
 
     asyncio.run(use())

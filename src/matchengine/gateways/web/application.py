@@ -32,6 +32,8 @@ from matchengine.gateways.web.request_connection import RequestConnection
 from matchengine.gateways.web.signatures import unsigned
 
 MAX_BODY_BYTES: Final = 64 * 1024
+#: How long a client may take for the body of a request, in seconds.
+_BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
 MOST_SOCKETS: Final = 800
 #: Of the wallet and of margin trading.
@@ -55,7 +57,10 @@ def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request
 
     async def answer(request: Request) -> Response:
         try:
-            form = (await request.body()).decode("utf-8", "replace")
+            async with asyncio.timeout(_BODY_TIMEOUT_S):
+                form = (await request.body()).decode("utf-8", "replace")
+        except TimeoutError:
+            return Response(status_code=HTTPStatus.REQUEST_TIMEOUT, headers={"Connection": "close"})
         except ClientDisconnect:
             # No client is left to read this.  As an error, it would leave a traceback in the log.
             return Response(status_code=400)
@@ -71,7 +76,7 @@ def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request
 
 
 def _streams(gateway: WebGateway) -> list[BaseRoute]:
-    room = Room(MOST_SOCKETS)
+    room = Room(MOST_SOCKETS, gateway.settings.limits.max_client_connections)
 
     async def plain(socket: WebSocket) -> None:
         names = socket.path_params.get("names", "").split("/")

@@ -14,9 +14,8 @@ from starlette.websockets import WebSocket
 
 from matchengine.errors import WrongClusterError
 from matchengine.gateways.web.connection import Backlog, WebConnection
-from matchengine.gateways.web.frames import StreamEvents
 from matchengine.gateways.web.order_session import has_keys
-from matchengine.gateways.web.shared_feed import Subscriber
+from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.cluster_check import learn_cluster
@@ -165,7 +164,7 @@ class ClusterStream(WebConnection):
         await super()._receive()
 
     def _push_events(self, events: StreamEvents) -> None:
-        self.push(events.frames())
+        self.push(events.texts)
 
     async def received(self, _text: str) -> None:
         """See :class:`WebConnection`.  A page has nothing to say here."""

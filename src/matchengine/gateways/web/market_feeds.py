@@ -14,9 +14,8 @@ from typing import Any, Final
 
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web.candles import DAY_MS, SECOND_MS, Candles, candle_of, next_start
-from matchengine.gateways.web.frames import StreamEvents
 from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.shared_feed import SharedFeed, Subscriber
+from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.live_books import LiveBook

@@ -13,10 +13,9 @@ from starlette.websockets import WebSocket
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.connection import WebConnection, parse_request
-from matchengine.gateways.web.frames import StreamEvents
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.outcome import api_error_of
-from matchengine.gateways.web.shared_feed import SharedFeed, Subscriber
+from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
 from matchengine.gateways.web.stream_names import Source, parse_stream
 
 #: Streams of one connection.
@@ -95,7 +94,7 @@ class MarketStreams(WebConnection):
     async def _subscribe_all(self, names: Sequence[str]) -> None:
         """Subscribe to all streams that there are, and raise the error of the first that there is not."""
         wrong: ApiError | RefusedError | None = None
-        async with self._gateway.limiter.admitted(self._client, len(names)):
+        async with self._gateway.limiter.admitted(self.client, len(names)):
             for name in names:
                 try:
                     await self._subscribe(name)
@@ -117,18 +116,18 @@ class MarketStreams(WebConnection):
             self._gateway.books.get(symbol) if wanted.source is Source.BOOK else self._gateway.trades.get(symbol)
         )
         await feed.catch_up()
-        opening = b'{"stream":%b,"data":' % msgspec.json.encode(name) if self._is_combined else b""
+        opening = f'{{"stream":{msgspec.json.encode(name).decode()},"data":' if self._is_combined else ""
         # Each is an object of its own: acme@depth and acme@depth@100ms are one stream, and may end one by one.
         subscriber = partial(self._push_events, opening)
         feed.subscribe(wanted.stream, subscriber)
         self._subscriptions[name] = _Subscription(feed, wanted.stream, subscriber)
 
-    def _push_events(self, opening: bytes, events: StreamEvents) -> None:
+    def _push_events(self, opening: str, events: StreamEvents) -> None:
         if events.gap:
             # Binance has no event for a gap, but its clients expect one between two connections.
             self.close(events.gap)
         else:
-            self.push(events.frames(opening))
+            self.push(events.wrapped(opening) if opening else events.texts)
 
     def leave(self) -> None:
         """See :class:`WebConnection`."""

@@ -14,13 +14,12 @@ from matchengine.gateways.web.account_feed import EVENTS, AccountFeed
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import WebConnection, parse_request
-from matchengine.gateways.web.frames import StreamEvents
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.operations import OPERATIONS, signed_call
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.shared_feed import Subscriber
+from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.signatures import payloads_of
 
 _OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS}
@@ -87,7 +86,7 @@ class RequestConnection(WebConnection):
         operation = _OPERATIONS.get(method)
         if operation is None:
             raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
-        call = self._signed(values) if operation.is_signed else Call(Parameters(texts_of(values)), client=self._client)
+        call = self._signed(values) if operation.is_signed else Call(Parameters(texts_of(values)), client=self.client)
         return await operation.answer(self._gateway, call)
 
     def _signed(self, values: Mapping[str, Any]) -> Call:
@@ -111,7 +110,7 @@ class RequestConnection(WebConnection):
             if events.gap or not self._has_its_key(call):
                 self._unfollow(number)
                 events = StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}])
-            self.push(events.frames(b'{"subscriptionId":%d,"event":' % number), is_urgent=True)
+            self.push(events.wrapped(f'{{"subscriptionId":{number},"event":'))
             self._close_after_gap()
 
         # A client that has gone meanwhile cannot end its subscription.

@@ -9,22 +9,23 @@ import signal
 import socket
 import ssl
 from collections.abc import AsyncIterator
-from functools import partial
 from pathlib import Path
-from typing import Final, cast
+from typing import Final
 
 import uvicorn
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.application import make_application
 from matchengine.gateways.web.gateway import Settings, WebGateway
-from matchengine.gateways.web.http_connections import MOST_CONNECTIONS, HttpConnection, HttpsConnections
-from matchengine.gateways.web.socket_protocol import SocketProtocol
 from matchengine.replication.config import check_address
 from matchengine.util.bind_errors import bind_failure
 
 logger = logging.getLogger(__name__)
 
+#: Connections; further ones are answered with status 503.
+_MOST_CONNECTIONS: Final = 1000
+#: A WebSocket gets a ping so often, and has as long for the pong, in seconds.
+_PING_S: Final = 20.0
 _MAX_HEAD_BYTES: Final = 16 * 1024
 _MAX_MESSAGE_BYTES: Final = 64 * 1024
 _TIMEOUT_S: Final = 5
@@ -78,15 +79,15 @@ def certificate_in(directory: str) -> ssl.SSLContext:
 def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
-    connection = partial(HttpConnection, gateway.settings.limits.max_client_connections)
     return _Server(
         uvicorn.Config(
             make_application(gateway),
             loop="none",
-            http=cast(
-                "type[asyncio.Protocol]", HttpsConnections(certificate, connection) if certificate else connection
-            ),
-            ws=SocketProtocol,
+            http="h11",
+            ssl_context_factory=None if certificate is None else lambda _config, _default: certificate,
+            ws="websockets-sansio",
+            ws_ping_interval=_PING_S,
+            ws_ping_timeout=_PING_S,
             ws_max_size=_MAX_MESSAGE_BYTES,
             ws_per_message_deflate=False,
             lifespan="on",
@@ -94,7 +95,7 @@ def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
             access_log=False,
             proxy_headers=False,
             server_header=False,
-            limit_concurrency=MOST_CONNECTIONS,
+            limit_concurrency=_MOST_CONNECTIONS,
             h11_max_incomplete_event_size=_MAX_HEAD_BYTES,
             timeout_graceful_shutdown=_TIMEOUT_S,
         )

@@ -10,9 +10,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterab
 from contextlib import asynccontextmanager
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
+import msgspec
+
 from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
-from matchengine.gateways.web.frames import StreamEvents
 
 logger = logging.getLogger(__name__)
 
@@ -30,6 +31,26 @@ _LINGER_S: Final = 2.0
 _LINGER_FACTOR: Final = 100
 
 #: Takes events at once; it must not block.
+
+
+class StreamEvents:
+    """Events of one stream as JSON, encoded once for all subscribers.
+
+    ``gap`` is a text for clients if events are missing at this place.
+    """
+
+    def __init__(self, events: Iterable[object], gap: str = "") -> None:
+        self.gap = gap
+        self.texts = [msgspec.json.encode(event).decode() for event in events]
+        self._wrapped: dict[str, list[str]] = {}
+
+    def wrapped(self, opening: str) -> list[str]:
+        """Each event as the last value of an object that begins with ``opening``."""
+        if opening not in self._wrapped:
+            self._wrapped[opening] = [f"{opening}{text}}}" for text in self.texts]
+        return self._wrapped[opening]
+
+
 Subscriber: TypeAlias = Callable[[StreamEvents], None]
 
 P = ParamSpec("P")
