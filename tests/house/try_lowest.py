@@ -20,7 +20,7 @@ TESTS = (
     "tests/integration/test_node_command.py",
     "tests/monitoring",
     "tests/replication/auth/test_cert_command.py",
-    "tests/replication/auth/test_web_connections.py",
+    "tests/gateways/web/test_server.py",
     "tests/venue/server/test_health_and_reflection.py",
     "tests/gateways/web/test_web_command.py",
     "tests/gateways/web/test_web_gateway.py",
