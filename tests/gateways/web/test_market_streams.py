@@ -6,7 +6,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from test_connection import Socket, answers_to
-from test_market_feeds import turns
 
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web.gateway import Settings, WebGateway
