@@ -33,7 +33,7 @@ class Scene:
         """Our node leads."""
         await self.stand()
         await until(lambda: self.victim.node.is_leader, "it leads")
-        await until(self.victim.node.now_ns, "its clock is confirmed")
+        await until(self.victim.node.group.now_ns, "its clock is confirmed")
 
     async def serve(self, count: int = 5) -> None:
         """Commands by us as the leader, which the good peer helps to commit."""
