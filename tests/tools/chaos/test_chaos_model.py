@@ -19,7 +19,7 @@ from matchengine.tools.chaos.call_history import (
     BookCommand,
     Depth,
     Expiry,
-    Look,
+    OrderQuery,
     Setting,
     Submit,
     answer_of,
@@ -65,13 +65,13 @@ class Exchange:
         execution = self.engine.begin(batch, self.now)
         while (answer := execution.step()) is None:
             pass
-        self.reports = self._told(self.engine.take_notices()) + self._told(execution.reports)
-        return self._told(answer)
+        self.reports = self._rows(self.engine.take_notices()) + self._rows(execution.reports)
+        return self._rows(answer)
 
-    def _told(self, answer):
+    def _rows(self, answer):
         response = pb.SubmitResponse(index=1)
         self._translator.add_reports(response, b"".join(answer)[ANSWER_HEADER.size :])
-        return answer_of(response).told
+        return answer_of(response).reported
 
     def call(self, call):
         self.reports = ()
@@ -104,7 +104,7 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
     market = ChaosMarket([], 1, 1)
     market.symbols = (SYMBOL,)
     traders = [Trader(n, [], market, None, TradingProgress(), Random(f"{seed}{n}"), 1, None) for n in (1, 2, 3)]
-    looks, most, told, expired = 0, 0, Counter(), 0
+    queries, most, reported, expired = 0, 0, Counter(), 0
     for number in range(3000):
         trader = chance.choice(traders)
         kind = chance.random()
@@ -120,7 +120,7 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
         elif kind < 0.1:
             call = Depth(chance.choice((1, 3, 1000)))
         elif kind < 0.3 and list(trader.remembered()):
-            call = Look(trader.number, chance.choice(list(trader.remembered()))[1])
+            call = OrderQuery(trader.number, chance.choice(list(trader.remembered()))[1])
         else:
             commands = tuple(trader._command(SYMBOL) for _ in range(chance.choice((1, 1, 2))))
             call = Submit(commands, exchange.now)
@@ -131,13 +131,13 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
         assert reports == exchange.reports, call
         expired += sum(report[0] == ExecType.EXPIRED for report in reports)
         if isinstance(call, Submit):
-            told.update((ExecType(exec_type).name, reason) for exec_type, _, _, reason, *_ in seen)
+            reported.update((ExecType(exec_type).name, reason) for exec_type, _, _, reason, *_ in seen)
             trader._learn(SYMBOL, seen)
-        looks += isinstance(call, Look) and seen is not None
+        queries += isinstance(call, OrderQuery) and seen is not None
         most = max(most, len(book.orders))
-    assert told["TRADE", ""] > 100 and looks > 20 and most > 6 and expired > 5
-    assert told.keys() >= {("TRIGGERED", ""), ("ALL_CANCELED", ""), ("REJECTED", "NOT_IN_THIS_PHASE")}
-    assert {reason for _, reason in told} >= {"FOK_UNFILLED", "PARTNER_DONE", "SELF_TRADE_PREVENTED"}
+    assert reported["TRADE", ""] > 100 and queries > 20 and most > 6 and expired > 5
+    assert reported.keys() >= {("TRIGGERED", ""), ("ALL_CANCELED", ""), ("REJECTED", "NOT_IN_THIS_PHASE")}
+    assert {reason for _, reason in reported} >= {"FOK_UNFILLED", "PARTNER_DONE", "SELF_TRADE_PREVENTED"}
 
 
 #: Rules that no command sets, that hold from the start, or that are left to the simulation (docs/testing.md).
@@ -193,22 +193,22 @@ def test_orders_keep_their_place_in_the_state() -> None:
     book = model.initial()
     for cl_ord_id in (1, 2, 3):
         book, _ = model.step(book, Submit((new(cl_ord_id, Side.BUY, 100, 5),)))
-    book, told = model.step(book, Submit((new(4, Side.SELL, 100, 7),)))
-    makers = [report[6] for report in told if report[0] == ord("F") and report[2] == Side.BUY]
+    book, reported = model.step(book, Submit((new(4, Side.SELL, 100, 7),)))
+    makers = [report[6] for report in reported if report[0] == ord("F") and report[2] == Side.BUY]
     assert makers == [1, 2]
     assert [order.cl_ord_id for order in book.orders] == [2, 3]
     assert model.step(book, Depth(10))[1] == (((100, 8, 2),), ())
-    assert model.step(book, Look(1, 2))[1] == (Side.BUY, 100, 3, 2)
-    assert model.step(book, Look(1, 1))[1] is None
+    assert model.step(book, OrderQuery(1, 2))[1] == (Side.BUY, 100, 3, 2)
+    assert model.step(book, OrderQuery(1, 1))[1] is None
 
 
 def test_a_misfit_is_put_into_words() -> None:
     crossing = Submit((new(1, Side.BUY, 100, 5), new(2, Side.SELL, 99, 2)))
     model = BookModel()
-    _, told = model.step(model.initial(), crossing)
+    _, reported = model.step(model.initial(), crossing)
     change = BookCommand(CommandType.REPLACE, 1, 3, 1, price=98, quantity=9)
     history = [
-        *(Operation(1, 0, crossing, 1, told), Operation(2, 2, Look(1, 3), 3, (1, 98, 7, 2))),
+        *(Operation(1, 0, crossing, 1, reported), Operation(2, 2, OrderQuery(1, 3), 3, (1, 98, 7, 2))),
         Operation(3, 2, Submit((change,))),
         Operation(4, 9, Submit((BookCommand(CommandType.CANCEL, 1, orig_cl_ord_id=7),)), 12, ()),
     ]

@@ -223,4 +223,4 @@ def test_the_run_inside_gets_all_that_was_asked_for(monkeypatch) -> None:
     main(words)
     options, json = seen[0]
     assert (options.minutes, options.seed, options.nodes, options.clients, options.rate) == (2.5, 9, 5, 3, 40)
-    assert (str(options.work_dir), str(options.history), len(options.engines), json) == ("a", "b", 2, True)
+    assert (str(options.work_dir), str(options.history), len(options.backends), json) == ("a", "b", 2, True)

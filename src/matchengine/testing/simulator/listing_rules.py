@@ -209,5 +209,10 @@ def _position(engine: MatchingEngine, account: int, listed: _Listed) -> tuple[in
     found = engine.position(account, listed.number)
     if found is None:
         return 0, 0, 0, 0
-    amount = listed.tick * listed.lot
-    return found.bought * listed.lot, found.bought_amount * amount, found.sold * listed.lot, found.sold_amount * amount
+    notional = listed.tick * listed.lot
+    return (
+        found.bought * listed.lot,
+        found.bought_amount * notional,
+        found.sold * listed.lot,
+        found.sold_amount * notional,
+    )

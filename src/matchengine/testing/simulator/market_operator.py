@@ -187,7 +187,7 @@ def _rules(chance: Chance, number: int, instruments: Sequence[TradedInstrument])
         value = chance.choice(values)
         limits = [(limit, value)]
         if limit == Limit.MAX_ORDER_QUANTITY:
-            limits.append((Limit.MAX_ORDER_AMOUNT, _amount(value, price)))
+            limits.append((Limit.MAX_ORDER_AMOUNT, _notional(value, price)))
         others = [_limit(*each, place, account, number) for each in limits]
     return _packed(*others, _setting(Rule.PHASE, phase, instrument, number))
 
@@ -196,11 +196,11 @@ def _by_price(rule: Rule, value: int, price: int) -> Sequence[tuple[Rule, int]]:
     """What is set together with a rule and its value, and depends on the usual price of the instrument."""
     if rule == Rule.BAND:
         return (Rule.STATIC_BAND, 3 * value // 2), (Rule.REFERENCE_PRICE, price if value else 0)
-    return ((Rule.MAX_AMOUNT, _amount(value, price)),) if rule == Rule.MAX_QUANTITY else ()
+    return ((Rule.MAX_AMOUNT, _notional(value, price)),) if rule == Rule.MAX_QUANTITY else ()
 
 
-def _amount(max_quantity: int, price: int) -> int:
-    """A largest amount that orders of nearly the largest quantity keep only at the lower prices."""
+def _notional(max_quantity: int, price: int) -> int:
+    """A largest notional that orders of nearly the largest quantity keep only at the lower prices."""
     return max(max_quantity - 2, 0) * price
 
 

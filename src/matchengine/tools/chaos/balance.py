@@ -120,8 +120,8 @@ class _Ledger:
 
     def take(self, symbol: str, answer: CommandReply) -> None:
         """Add the reports of one batch."""
-        for told, order_id, trade_id in zip(answer.told, answer.order_ids, answer.trade_ids, strict=True):
-            exec_type, _, side, _, _, account, _, _, _, last_px, last_qty, leaves, _ = told
+        for reported, order_id, trade_id in zip(answer.reported, answer.order_ids, answer.trade_ids, strict=True):
+            exec_type, _, side, _, _, account, _, _, _, last_px, last_qty, leaves, _ = reported
             if exec_type == ExecType.NEW:
                 self._open(symbol, order_id, _Order(symbol, account, leaves, leaves))
             elif exec_type == ExecType.TRADE and symbol not in self._one_sided:
@@ -173,9 +173,11 @@ class _Ledger:
         for what, seen, following in (("order", self._orders, next_order_id), ("trade", self._trades, next_trade_id)):
             beyond = [number for number in seen if number >= following]
             self._problems += [f"lost: {what} {number}, the next number is {following}" for number in beyond]
-            unseen = following - 1 - len(seen) + len(beyond)
-            allowed = self._unknown_orders if what == "order" else unseen * bool(self._unknown)
-            self._problems += [f"doubled: one of {unseen} {what}s that were never reported"] * max(0, unseen - allowed)
+            unreported = following - 1 - len(seen) + len(beyond)
+            allowed = self._unknown_orders if what == "order" else unreported * bool(self._unknown)
+            self._problems += [f"doubled: one of {unreported} {what}s that were never reported"] * max(
+                0, unreported - allowed
+            )
 
     def _check_orders(self) -> None:
         for number, order in self._orders.items():

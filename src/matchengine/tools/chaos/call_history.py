@@ -130,7 +130,7 @@ class BookCommand(msgspec.Struct, frozen=True, gc=False):
 
 
 class Submit(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """A batch of commands on one instrument; the result is a tuple of :data:`Told`.
+    """A batch of commands on one instrument; the result is a tuple of :data:`ReportRow`.
 
     ``time`` is that of the exchange when it was executed, in nanoseconds since the epoch.  Without an answer, it is the
     time of the call, which is not later.
@@ -175,12 +175,12 @@ class Expiry(msgspec.Struct, frozen=True, gc=False, tag=True):
 
 
 class Depth(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """A read of the book; the result is (bids, asks), each with (price, quantity, orders) per level."""
+    """A read of the book; the result is (bids, asks), each with (price, quantity, orders) per price level."""
 
     levels: int
 
 
-class Look(msgspec.Struct, frozen=True, gc=False, tag=True):
+class OrderQuery(msgspec.Struct, frozen=True, gc=False, tag=True):
     """A read of one order; the result is (side, price, leaves, cum), or None if it is not open."""
 
     account: int
@@ -188,14 +188,14 @@ class Look(msgspec.Struct, frozen=True, gc=False, tag=True):
 
 
 class Follow(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """The end of all feeds of the instrument; the result is the book by order, or None without a follower."""
+    """The end of all feeds of the instrument; the result is the book by order, or None without a subscriber."""
 
 
-CallArguments: TypeAlias = Submit | Setting | Lapse | Expiry | Depth | Look | Follow
+CallArguments: TypeAlias = Submit | Setting | Lapse | Expiry | Depth | OrderQuery | Follow
 #: exec_type, ord_status, side, reason, command, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty,
 #: leaves_qty, cum_qty: a report without order and trade ids, which are shared by all instruments.
-Told: TypeAlias = tuple[int, int, int, str, int, int, int, int, int, int, int, int, int]
-_TOLD: Final = 13
+ReportRow: TypeAlias = tuple[int, int, int, str, int, int, int, int, int, int, int, int, int]
+_ROW_FIELDS: Final = 13
 DepthLevels: TypeAlias = tuple[tuple[int, int, int], ...]
 #: (price, quantity) of each order of one side, the first to trade first.
 PriceQueue: TypeAlias = tuple[tuple[int, int], ...]
@@ -207,7 +207,7 @@ class CallRefused(msgspec.Struct, frozen=True, gc=False):
     reason: str
 
 
-class Unseen(msgspec.Struct, frozen=True, gc=False):
+class MissingEvent(msgspec.Struct, frozen=True, gc=False):
     """Why a call does not fit what subscribers have seen.
 
     ``event`` should come next in the feed; at the end, it comes and should not.
@@ -219,12 +219,12 @@ class Unseen(msgspec.Struct, frozen=True, gc=False):
 
 
 CallResult: TypeAlias = (
-    tuple[Told, ...]
+    tuple[ReportRow, ...]
     | tuple[DepthLevels, DepthLevels]
     | tuple[PriceQueue, PriceQueue]
     | tuple[int, int, int, int]
     | CallRefused
-    | Unseen
+    | MissingEvent
     | None
 )
 
@@ -233,7 +233,7 @@ class CommandReply(msgspec.Struct, frozen=True, gc=False):
     """An acknowledged batch: log index, reports, the order and trade id of each report, place in the entry, time."""
 
     index: int
-    told: tuple[Told, ...]
+    reported: tuple[ReportRow, ...]
     order_ids: tuple[int, ...]
     trade_ids: tuple[int, ...]
     place: int = 0
@@ -319,13 +319,17 @@ def words(value: object) -> str:
         return f"EXPIRE {value.time}"
     if isinstance(value, Depth):
         return f"DEPTH {value.levels}"
-    if isinstance(value, Look):
+    if isinstance(value, OrderQuery):
         return f"ORDER {value.account}/{value.cl_ord_id}"
-    if isinstance(value, Unseen):
+    if isinstance(value, MissingEvent):
         event = words((value.event,))
         return f"the end of the {value.feed}, not {event}," if value.is_end else f"{event} next in the {value.feed}"
-    if isinstance(value, tuple) and value and all(isinstance(each, tuple) and len(each) == _TOLD for each in value):
-        return "; ".join(_told_words(told) for told in value)
+    if (
+        isinstance(value, tuple)
+        and value
+        and all(isinstance(each, tuple) and len(each) == _ROW_FIELDS for each in value)
+    ):
+        return "; ".join(_row_words(reported) for reported in value)
     return repr(value)
 
 
@@ -353,8 +357,8 @@ def _command_words(command: BookCommand) -> str:
     return f"{Side(command.side).name} {name} {command.quantity} at {command.price} {kind}{more}"
 
 
-def _told_words(told: Told) -> str:
-    exec_type, _, _, reason, _, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty, leaves, cum = told
+def _row_words(reported: ReportRow) -> str:
+    exec_type, _, _, reason, _, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty, leaves, cum = reported
     said = f"{ExecType(exec_type).name} {account}/{cl_ord_id or orig_cl_ord_id} {reason}".strip()
     traded = f" {last_qty} at {last_px}" if last_qty else ""
     return f"{said}{traded}, {leaves} left and {cum} done at {price}"
@@ -368,7 +372,7 @@ def answer_of(response: pb.SubmitResponse) -> CommandReply:
     reports = response.reports
     return CommandReply(
         response.index,
-        tuple(map(told_of, reports)),
+        tuple(map(row_of, reports)),
         tuple(report.order_id for report in reports),
         tuple(report.trade_id for report in reports),
         response.place,
@@ -393,7 +397,7 @@ def open_order_of(response: pb.OrderResponse) -> OrderLeft:
     return OrderLeft(response.symbol, response.order_id, quantity_of(response.leaves_qty))
 
 
-def told_of(report: pb.Report) -> Told:
+def row_of(report: pb.Report) -> ReportRow:
     """Translate a report."""
     return (
         *(ord(report.exec_type), ord(report.ord_status), int(report.side), report.reason, report.command),

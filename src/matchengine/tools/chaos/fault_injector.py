@@ -36,7 +36,7 @@ class FaultInjector:
         network: HostNetwork,
         traders: Sequence[Trader],
         progress: TradingProgress,
-        tell: Callable[[str], None],
+        on_progress: Callable[[str], None],
     ) -> None:
         self.done = Counter[FaultKind]()
         self.full_disk_stops = 0
@@ -45,7 +45,7 @@ class FaultInjector:
         self._network = network
         self._traders = traders
         self._progress = progress
-        self._tell = tell
+        self._on_progress = on_progress
 
     async def run(self, lane: Lane, seed: int, stop: asyncio.Event) -> None:
         """Inject the faults of one lane until ``stop``.  Every fault is reverted, including the last."""
@@ -75,7 +75,7 @@ class FaultInjector:
         if process is None or not place.is_expected_up or process.running:
             return
         self.problems.append(f"{process.id} ended by itself with code {process.exit_code}: {process.last_words()}")
-        self._tell(f"{process.id} ended by itself with code {process.exit_code}")
+        self._on_progress(f"{process.id} ended by itself with code {process.exit_code}")
         place.start()
 
     # --- one fault -------------------------------------------------------------------------
@@ -103,7 +103,7 @@ class FaultInjector:
         story = await acts[fault.kind](fault)
         if story:
             self.done[fault.kind] += 1
-            self._tell(f"{fault.kind}: {story}")
+            self._on_progress(f"{fault.kind}: {story}")
 
     async def _choose(self, fault: ScheduledFault, *, of: Iterable[Place] | None = None) -> Place | None:
         """A node without another fault, in half of the cases the leader; None if there is none."""

@@ -31,10 +31,10 @@ from matchengine.tools.chaos.call_history import (
     DepthLevels,
     Expiry,
     Lapse,
-    Look,
+    OrderQuery,
+    ReportRow,
     Setting,
     Submit,
-    Told,
 )
 
 
@@ -70,7 +70,7 @@ class BookOrder(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 
     @property
     def is_displayed(self) -> bool:
-        """Whether followers of the book see it: not while it waits for a stop price, or if it follows the book."""
+        """Whether subscribers of the book see it: not while it waits for a stop price, or if it is pegged."""
         return not self.stop and not self.peg
 
 
@@ -93,11 +93,11 @@ class Book(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
-    """The state after a command, the result of the call, and all reports that followers get."""
+    """The state after a command, the result of the call, and all reports that subscribers get."""
 
     after: Book
     result: CallResult = None
-    reports: tuple[Told, ...] = ()
+    reports: tuple[ReportRow, ...] = ()
 
 
 #: What changes a book.
@@ -131,7 +131,7 @@ class BookModel:
             return change.after, change.result
         if isinstance(call, Depth):
             return state, _depth(state, call.levels)
-        return state, _look(state, call) if isinstance(call, Look) else None
+        return state, _query(state, call) if isinstance(call, OrderQuery) else None
 
     def agrees(self, right: CallResult, seen: CallResult) -> bool:
         """Whether all fields of all reports, levels or orders are equal."""
@@ -161,19 +161,19 @@ def _execute(state: Book, call: Act) -> Change:
         kind, records = KIND_ORDERS, b"".join(command.records(_NUMBER) for command in call.commands)
         time = call.time
     answer = engine.execute(pack_batch(records, kind), time)
-    told = [*_told(engine.take_notices()), *_told(b"".join(engine.reports))]
+    reported = [*_rows(engine.take_notices()), *_rows(b"".join(engine.reports))]
     if isinstance(call, Lapse):
-        told.pop()  # the last one counts the orders of all instruments, and belongs to none
+        reported.pop()  # the last one counts the orders of all instruments, and belongs to none
     result: CallResult = None
     if isinstance(call, Submit):
         # Time never goes back, so the calls are executed in the order of their times.
         is_in_order = engine.time == call.time
-        result = _told(answer[ANSWER_HEADER_BYTES:]) if is_in_order else CallRefused("it is later at the exchange")
+        result = _rows(answer[ANSWER_HEADER_BYTES:]) if is_in_order else CallRefused("it is later at the exchange")
     after = _book(engine)
     # Otherwise calls without an answer would seem to have an effect, and each would double the search.
     if msgspec.structs.replace(after, time=state.time) == state:
         after = state
-    return Change(after, result, tuple(told))
+    return Change(after, result, tuple(reported))
 
 
 def _engine(state: Book) -> ReferenceEngine:
@@ -230,11 +230,11 @@ def _open(order: ReferenceOrder, turns: list[int], ages: list[int], tops: list[i
     )
 
 
-def _told(reports: bytes) -> tuple[Told, ...]:
+def _rows(reports: bytes) -> tuple[ReportRow, ...]:
     return tuple(map(_report, unpack_reports(reports)))
 
 
-def _report(report: ReportRecord) -> Told:
+def _report(report: ReportRecord) -> ReportRow:
     head = (report.exec_type, report.ord_status, report.side, _REASONS[report.reason], report.command, report.account)
     amounts = (report.price, report.last_px, report.last_qty, report.leaves_qty, report.cum_qty)
     return (*head, report.cl_ord_id, report.orig_cl_ord_id, *amounts)
@@ -245,7 +245,7 @@ def _depth(state: Book, levels: int) -> tuple[DepthLevels, DepthLevels]:
     return tuple(bids), tuple(asks)
 
 
-def _look(state: Book, call: Look) -> CallResult:
+def _query(state: Book, call: OrderQuery) -> CallResult:
     for order in state.orders:
         if (order.account, order.cl_ord_id) == (call.account, call.cl_ord_id):
             return order.side, order.price, order.leaves, order.cum

@@ -120,5 +120,5 @@ def _wire_value(setting: Setting) -> object:
     unit = RULE_UNITS.get(setting.name)
     if unit is None:
         return setting.value
-    # An amount has the decimals of a price, because quantities have none.
+    # A notional has the decimals of a price, because quantities have none.
     return (decimal_quantity if unit is Unit.LOTS else decimal_price)(setting.value)

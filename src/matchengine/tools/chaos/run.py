@@ -24,8 +24,8 @@ from matchengine.tools.chaos.call_history import (
     TICK_SIZE,
     CallHistory,
     Depth,
-    Look,
     OrderLeft,
+    OrderQuery,
     Record,
     Setting,
     Submit,
@@ -42,16 +42,16 @@ from matchengine.tools.chaos.relay import Relay
 from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts
 from matchengine.tools.chaos.schedule import LANES, Lane
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
-from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, look
+from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, query_order
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 _START_S: Final = 120.0
 _SPARE_PLACES: Final = 1
 _INSTRUMENTS_AT_ONCE: Final = 4
 _ROUND_S: Final = 8.0
-_MOST_LOOKS: Final = 5_000
+_MOST_QUERIES: Final = 5_000
 _READERS: Final = 8
-_TELL_EVERY_S: Final = 10.0
+_PROGRESS_EVERY_S: Final = 10.0
 _PROBE: Final = "PROBE"
 _POLL_S: Final = 0.5
 #: If what a run must contain does not happen, it ends after this time.
@@ -82,7 +82,7 @@ class Options(msgspec.Struct, frozen=True):
     Faults are injected for ``minutes`` from the moment when every client has an answer, and further until there was
     the ``least`` that the run must contain.  They end earlier when a check has failed.
 
-    ``rate`` is the maximum number of calls per second of all clients together.  ``engines`` are assigned to the places
+    ``rate`` is the maximum number of calls per second of all clients together.  ``backends`` are assigned to the places
     in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
     make all nodes voters again, as long to acknowledge an order, as long for each read, and as long until all nodes
     agree; then the subscribers of feeds have ``catch_up_s``.
@@ -94,7 +94,7 @@ class Options(msgspec.Struct, frozen=True):
     nodes: int
     clients: int
     rate: float
-    engines: tuple[BackendChoice, ...]
+    backends: tuple[BackendChoice, ...]
     work_dir: Path | None = None
     history: Path | None = None
     lanes: tuple[Lane, ...] = LANES
@@ -103,17 +103,17 @@ class Options(msgspec.Struct, frozen=True):
     least: Least = Least()
 
 
-async def run_chaos(options: Options, tell: Callable[[str], None]) -> ChaosReport:
-    """A complete run inside a sandbox (:mod:`matchengine.tools.chaos.sandbox`); ``tell`` receives progress messages.
+async def run_chaos(options: Options, on_progress: Callable[[str], None]) -> ChaosReport:
+    """A complete run inside a sandbox (:mod:`matchengine.tools.chaos.sandbox`); ``on_progress`` gets lines of text.
 
     If the cluster does not recover after the last fault, the run has failed, and its history is still checked.  Raises
     ClusterError if the network or the disks cannot be set up, or if the cluster does not start.
     """
     with work_directory(options.work_dir) as directory:
         async with _environment(options, directory) as (network, cluster, certificates):
-            tell(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
+            on_progress(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
             await cluster.start(options.nodes, _START_S)
-            return await _Run(options, network, cluster, certificates, tell).run()
+            return await _Run(options, network, cluster, certificates, on_progress).run()
 
 
 @contextlib.asynccontextmanager
@@ -129,8 +129,8 @@ async def _environment(
     try:
         network.build()
         for number, host in enumerate(network.hosts, 1):
-            engine = options.engines[(number - 1) % len(options.engines)]
-            places.append(Place(number, host, engine, directory, certificates))
+            backend = options.backends[(number - 1) % len(options.backends)]
+            places.append(Place(number, host, backend, directory, certificates))
             places[-1].disk.mount()
         cluster = ChaosCluster(places, certificates.operator)
         yield network, cluster, certificates
@@ -149,13 +149,13 @@ class _Run:
         network: HostNetwork,
         cluster: ChaosCluster,
         certificates: Certificates,
-        tell: Callable[[str], None],
+        on_progress: Callable[[str], None],
     ) -> None:
         self._options = options
         self._network = network
         self._cluster = cluster
         self._certificates = certificates
-        self._tell = tell
+        self._on_progress = on_progress
         self._started = time.monotonic()
         self._history = CallHistory()
         self._progress = TradingProgress()
@@ -221,7 +221,7 @@ class _Run:
             options.minutes,
             options.nodes,
             options.clients,
-            tuple(engine.name for engine in options.engines),
+            tuple(backend.name for backend in options.backends),
             self._network.shaper,
             self._cluster.places[0].disk.kind,
             self._operations(records),
@@ -263,11 +263,11 @@ class _Run:
         await self._grants.grant_all()
         closing = asyncio.Event()
         helpers = [
-            asyncio.create_task(self._gauges.run(self._progress.look)),
+            asyncio.create_task(self._gauges.run(self._progress.sample)),
             asyncio.create_task(self._market.run()),
             asyncio.create_task(self._operator.run()),
             asyncio.create_task(self._grants.run()),
-            asyncio.create_task(self._tell_progress()),
+            asyncio.create_task(self._report_progress()),
         ]
         watching = asyncio.create_task(self._faults.watch(closing))
         traders = [asyncio.create_task(trader.run(closing)) for trader in self._traders]
@@ -333,14 +333,14 @@ class _Run:
         await asyncio.gather(*last)
         return took_s
 
-    async def _tell_progress(self) -> None:
+    async def _report_progress(self) -> None:
         while True:
-            await asyncio.sleep(_TELL_EVERY_S)
+            await asyncio.sleep(_PROGRESS_EVERY_S)
             faults = sum(self._faults.done.values())
             self._say(f"{self._progress.acknowledged:,} batches acknowledged, {faults} faults")
 
     def _say(self, text: str) -> None:
-        self._tell(f"{time.monotonic() - self._started:7.1f} s  {text}")
+        self._on_progress(f"{time.monotonic() - self._started:7.1f} s  {text}")
 
     def _cluster_addresses(self) -> tuple[str, ...]:
         return tuple(place.address for place in self._cluster.inhabited)
@@ -350,19 +350,19 @@ class _Run:
     async def _final_reads(self) -> tuple[OrderLeft, ...]:
         """Read every book and many of the known orders, which become part of the history, and all open orders."""
         symbols = list(self._history.by_symbol)
-        looks = [(trader.number, symbol, each) for trader in self._traders for symbol, each in trader.remembered()]
+        queries = [(trader.number, symbol, each) for trader in self._traders for symbol, each in trader.remembered()]
         if self._has_failed:
-            looks.clear()  # nodes that disagree may answer each only after a timeout
-        Random(f"{self._options.seed}/looks").shuffle(looks)
+            queries.clear()  # nodes that disagree may answer each only after a timeout
+        Random(f"{self._options.seed}/looks").shuffle(queries)
 
         async def read(reader: ExchangeReader) -> None:
             while symbols:
                 await depth(self._history, reader, symbols.pop())
 
         async def read_orders(reader: ExchangeReader, number: int) -> None:
-            for account, symbol, cl_ord_id in looks[:_MOST_LOOKS]:
+            for account, symbol, cl_ord_id in queries[:_MOST_QUERIES]:
                 if account == number:
-                    await look(self._history, reader, symbol, cl_ord_id)
+                    await query_order(self._history, reader, symbol, cl_ord_id)
 
         async with contextlib.AsyncExitStack() as stack:
             readers = [
@@ -414,7 +414,7 @@ class _Run:
 
     def _operations(self, records: Sequence[Record]) -> OperationCounts:
         writes = [record for record in records if isinstance(record.operation.call, Submit | Setting)]
-        reads = sum(isinstance(record.operation.call, Depth | Look) for record in records)
+        reads = sum(isinstance(record.operation.call, Depth | OrderQuery) for record in records)
         unknown = sum(record.operation.end is None for record in writes)
         lost = sum(trader.lost_sessions for trader in self._traders)
         return OperationCounts(len(writes) + reads, len(writes), reads, unknown, lost)

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import GapError, RefusedError
-from matchengine.tools.chaos.call_history import Expiry, PriceQueue, Record, Told, price_of, quantity_of, told_of
+from matchengine.tools.chaos.call_history import Expiry, PriceQueue, Record, ReportRow, price_of, quantity_of, row_of
 from matchengine.tools.chaos.traders import ChaosMarket
 from matchengine.tools.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.v1 import exchange_pb2 as pb
@@ -37,7 +37,7 @@ class _Reports:
     """The reports of an account with their instruments."""
 
     def __init__(self) -> None:
-        self.seen: list[tuple[str, Told]] = []
+        self.seen: list[tuple[str, ReportRow]] = []
         self.gaps: list[_Gap] = []
         #: What is wrong with their positions.
         self.problems: list[str] = []
@@ -55,7 +55,7 @@ class _Reports:
                 holder = f"account {report.account} has {position} of {report.symbol}"
                 self.problems.append(f"{holder} after it had {before} and traded {traded}")
             self._positions[report.symbol] = position
-        self.seen.append((report.symbol, told_of(report)))
+        self.seen.append((report.symbol, row_of(report)))
         now = time.monotonic_ns()
         # All clocks are those of one machine.
         self._last = now - (time.time_ns() - report.exchange_time)
@@ -163,7 +163,7 @@ class ChaosSubscribers:
     def view(self, symbol: str, records: Sequence[Record], *, may_go_on: bool = False) -> FeedView:
         """What was seen of an instrument, of which ``records`` are all calls; its feeds ``may_go_on`` in a run."""
         reports = {
-            account: tuple(told for its_symbol, told in reports.seen if its_symbol == symbol)
+            account: tuple(reported for its_symbol, reported in reports.seen if its_symbol == symbol)
             for account, reports in self._reports.items()
             if reports.are_complete(records)
         }

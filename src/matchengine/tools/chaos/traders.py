@@ -37,10 +37,10 @@ from matchengine.tools.chaos.call_history import (
     DepthLevels,
     Expiry,
     Lapse,
-    Look,
+    OrderQuery,
     Record,
+    ReportRow,
     Submit,
-    Told,
     answer_of,
     depth_of,
     order_of,
@@ -96,10 +96,10 @@ class TradingProgress:
         """Count one acknowledged write."""
         self.acknowledged += 1
         self.accounts.add(account)
-        self.look()
+        self.sample()
         self._last = time.monotonic()
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Update the longest gap; a gap also counts before it has ended."""
         gap_s = time.monotonic() - self._last
         if gap_s > self.longest_gap_s:
@@ -395,18 +395,18 @@ class Trader:
         if future.cancelled() or future.exception() is not None:
             return
         answer = answer_of(future.result())
-        record.end(answer.told, answer)
+        record.end(answer.reported, answer)
         self._progress.note(self.number)
-        if is_refused(told[3] for told in answer.told):
+        if is_refused(reported[3] for reported in answer.reported):
             self._history.forget(record)
             self._grants.refused.append(record)
             return
-        self._learn(record.symbol, answer.told)
+        self._learn(record.symbol, answer.reported)
 
-    def _learn(self, symbol: str, told: Sequence[Told]) -> None:
+    def _learn(self, symbol: str, reported: Sequence[ReportRow]) -> None:
         """Forget most of the orders that are not open, and keep some to test commands on them."""
         mine = self._open[symbol]
-        for _, ord_status, _, _, _, account, cl_ord_id, orig_cl_ord_id, *_ in told:
+        for _, ord_status, _, _, _, account, cl_ord_id, orig_cl_ord_id, *_ in reported:
             if ord_status in _OVER and account == self.number and self._chance.random() < 0.8:
                 mine.pop(cl_ord_id or orig_cl_ord_id, None)
 
@@ -416,7 +416,7 @@ class Trader:
         mine = self._open[symbol]
         with contextlib.suppress(MatchEngineError):
             if mine and self._chance.random() < 0.5:
-                await look(self._history, reader, symbol, self._chance.choice(list(mine)))
+                await query_order(self._history, reader, symbol, self._chance.choice(list(mine)))
             else:
                 await depth(self._history, reader, symbol, self._chance.choice((1, 3, _LEVELS)))
 
@@ -430,7 +430,7 @@ async def depth(history: CallHistory, reader: ExchangeReader, symbol: str, level
     return await _noted(history.begin(symbol, reader.account, Depth(levels)), history, read)
 
 
-async def look(history: CallHistory, reader: ExchangeReader, symbol: str, cl_ord_id: int) -> Record:
+async def query_order(history: CallHistory, reader: ExchangeReader, symbol: str, cl_ord_id: int) -> Record:
     """Read and record an order of the reader's account; raises NoLeaderError if no node answers."""
 
     async def read() -> tuple[int, int, int, int] | None:
@@ -438,7 +438,7 @@ async def look(history: CallHistory, reader: ExchangeReader, symbol: str, cl_ord
         # The model knows an order only by the name that it has now.
         return order_of(order) if order.cl_ord_id == cl_ord_id else None
 
-    return await _noted(history.begin(symbol, reader.account, Look(reader.account, cl_ord_id)), history, read)
+    return await _noted(history.begin(symbol, reader.account, OrderQuery(reader.account, cl_ord_id)), history, read)
 
 
 async def _noted(record: Record, history: CallHistory, read: Callable[[], Awaitable[CallResult]]) -> Record:

@@ -16,15 +16,15 @@ from matchengine.tools.chaos.call_history import (
     CallArguments,
     CallResult,
     Follow,
+    MissingEvent,
     PriceQueue,
-    Told,
-    Unseen,
+    ReportRow,
 )
 from matchengine.tools.chaos.model import Act, Book, BookModel
 
 #: Price and quantity.
 Trade: TypeAlias = tuple[int, int]
-#: Price, quantity and number of orders of each level of a side, best price first.
+#: Price, quantity and number of orders of each price level of a side, best price first.
 PriceLadder: TypeAlias = tuple[tuple[int, int, int], ...]
 
 _REJECTIONS = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
@@ -38,7 +38,7 @@ class FeedView(msgspec.Struct, frozen=True):
     feeds ``may_go_on``, only what has arrived is compared.  ``levels`` are both sides of the last book by price.
     """
 
-    reports: dict[int, tuple[Told, ...]] = {}
+    reports: dict[int, tuple[ReportRow, ...]] = {}
     trades: tuple[Trade, ...] | None = None
     queues: tuple[PriceQueue, PriceQueue] | None = None
     may_go_on: bool = False
@@ -72,7 +72,7 @@ class FollowedModel:
     def __init__(self, view: FeedView) -> None:
         self._books = BookModel()
         self._accounts = tuple(view.reports)
-        self._feeds: tuple[tuple[Told, ...] | tuple[Trade, ...], ...] = tuple(view.reports.values())
+        self._feeds: tuple[tuple[ReportRow, ...] | tuple[Trade, ...], ...] = tuple(view.reports.values())
         self._has_trades = view.trades is not None
         if view.trades is not None:
             self._feeds += (view.trades,)
@@ -84,7 +84,7 @@ class FollowedModel:
         return FollowedBook(self._books.initial(), (0,) * len(self._feeds))
 
     def step(self, state: FollowedBook, call: CallArguments) -> tuple[FollowedBook, CallResult]:
-        """As that of the book; the result is Unseen if the feeds do not have what the call makes."""
+        """As that of the book; the result is a MissingEvent if the feeds do not have what the call makes."""
         if isinstance(call, Follow):
             return state, self._end(state)
         if not isinstance(call, Act):
@@ -95,7 +95,7 @@ class FollowedModel:
             for event in events:
                 following = self._feeds[number][seen[number] : seen[number] + 1]
                 if following != (event,) and (following or not self._may_go_on):
-                    return state, Unseen(self._name(number), event)
+                    return state, MissingEvent(self._name(number), event)
                 seen[number] += 1
         return FollowedBook(change.after, tuple(seen)), change.result
 
@@ -103,22 +103,22 @@ class FollowedModel:
         """Whether both are equal."""
         return right == seen
 
-    def _events(self, reports: tuple[Told, ...]) -> list[list[Told] | list[Trade]]:
+    def _events(self, reports: tuple[ReportRow, ...]) -> list[list[ReportRow] | list[Trade]]:
         """What each feed gets of the reports."""
-        told = [report for report in reports if report[0] not in _REJECTIONS]
-        events: list[list[Told] | list[Trade]] = [
-            [report for report in told if report[5] == account] for account in self._accounts
+        reported = [report for report in reports if report[0] not in _REJECTIONS]
+        events: list[list[ReportRow] | list[Trade]] = [
+            [report for report in reported if report[5] == account] for account in self._accounts
         ]
         if self._has_trades:
             # Both sides have a report.
-            events.append([(report[9], report[10]) for report in told if report[0] == ExecType.TRADE][::2])
+            events.append([(report[9], report[10]) for report in reported if report[0] == ExecType.TRADE][::2])
         return events
 
     def _end(self, state: FollowedBook) -> CallResult:
         """The book by order, if nothing is left in the feeds."""
         for number, (feed, seen) in enumerate(zip(self._feeds, state.seen, strict=True)):
             if seen < len(feed):
-                return Unseen(self._name(number), feed[seen], is_end=True)
+                return MissingEvent(self._name(number), feed[seen], is_end=True)
         return self._queues(state.book) if self._has_queues else None
 
     def _queues(self, book: Book) -> tuple[PriceQueue, PriceQueue]:

@@ -94,8 +94,8 @@ def _differences(promised: LedgerLevels, found: LedgerLevels) -> LedgerVerdict:
 def _numbering(seen: Counter[int], following: int, reports_each: int) -> LedgerVerdict:
     """Missing and surplus numbers.  An assigned number that was never reported belongs to an unrequested execution."""
     lost = sum(number >= following for number in seen)
-    unseen = max(0, following - 1 - len(seen) + lost)
-    return LedgerVerdict(lost, unseen + sum(count > reports_each for count in seen.values()))
+    unreported = max(0, following - 1 - len(seen) + lost)
+    return LedgerVerdict(lost, unreported + sum(count > reports_each for count in seen.values()))
 
 
 def levels_of(bids: Iterable[tuple[int, int, int]], asks: Iterable[tuple[int, int, int]]) -> LedgerLevels:

@@ -1,4 +1,4 @@
-"""Run the demonstration: send orders, kill the leader, compare the result."""
+"""Run the demonstration: send orders around a seeded random walk, kill the leader, compare the result."""
 
 from __future__ import annotations
 
@@ -232,7 +232,6 @@ def _levels(depth: pb.DepthResponse) -> LedgerLevels:
 
 
 # --- flow ----------------------------------------------------------------------------------
-# A stream of orders from a seed: orders around a random walk of the price, and their cancels.
 
 ACCOUNT: Final = 1
 _START_TICKS: Final = 10_000
