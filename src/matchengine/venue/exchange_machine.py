@@ -11,8 +11,14 @@ from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError, few_order
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.replication.contracts.state_machine import Execution, finish
 from matchengine.replication.raft.types import Entry
-from matchengine.venue.feeds.history import HISTORY_BATCHES, HISTORY_BYTES, AppliedBatch, History
-from matchengine.venue.feeds.phase_changes import BegunPhase, PhaseChanges
+from matchengine.venue.feeds.history import (
+    HISTORY_BATCHES,
+    HISTORY_BYTES,
+    AppliedBatch,
+    BegunPhase,
+    History,
+    PhaseChanges,
+)
 from matchengine.venue.feeds.positions import Bookings, changed_bookings
 
 

@@ -8,7 +8,7 @@ from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import ratios
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.levels import GATHERED_COMMANDS
-from matchengine.venue.feeds.succession import has_ended
+from matchengine.venue.feeds.feeds import has_ended
 
 #: The exchange has all that it can do from the first seconds on.
 trading = like(steady, library_levels=(GATHERED_COMMANDS,))

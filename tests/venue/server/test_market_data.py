@@ -18,7 +18,7 @@ from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.venue.server import market_data
-from matchengine.venue.server.grants import require_order
+from matchengine.venue.server.accounts import require_order
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.market_data import MAX_LEVELS, MarketDataService
 

@@ -19,9 +19,8 @@ from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.feeds.feed import Span
-from matchengine.venue.feeds.feeds import AccountFeeds, BookFeeds, Feeds
+from matchengine.venue.feeds.feeds import AccountFeeds, BookFeeds, Feeds, first_behind, has_ended
 from matchengine.venue.feeds.history import AppliedBatch, reports_of
-from matchengine.venue.feeds.succession import first_behind, has_ended
 
 #: The kind of a feed, and the place of its symbol or the number of its account.
 _Name: TypeAlias = tuple[type[Feeds], int]

@@ -12,12 +12,11 @@ from matchengine.replication.server.checks import require_level, unparsable
 from matchengine.replication.server.errors import abort, streaming, unary
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsServicer, add_FeedsServicer_to_server
-from matchengine.venue.feeds.succession import first_behind, has_ended
-from matchengine.venue.feeds.trades import RecentTrades
+from matchengine.venue.feeds.feeds import first_behind, has_ended
 from matchengine.venue.server.account_reports import ReportSource
+from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.book_changes import BookChanges, R
 from matchengine.venue.server.executions import Executions
-from matchengine.venue.server.grants import require_account
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument, with_phase_changes
 from matchengine.venue.server.many_reports import ManyReportsStream
 from matchengine.venue.server.market_data import find_instrument
@@ -25,7 +24,7 @@ from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_
 from matchengine.venue.server.order_changes import OrderChanges
 from matchengine.venue.server.price_level_changes import PriceLevelChanges
 from matchengine.venue.server.subscribers import LEVELS_S, ORDERS_S, REPORTS_S, TRADES_S, Subscribers, rest
-from matchengine.venue.server.trade_stream import TradeStream
+from matchengine.venue.server.trade_stream import RecentTrades, TradeStream
 
 if TYPE_CHECKING:
     import grpc

@@ -19,9 +19,8 @@ from matchengine.replication.server.pauses import Turns, paced
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
 from matchengine.venue.feeds.executions import last_report
-from matchengine.venue.server.accounts import wire_account
+from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
 from matchengine.venue.server.gateway_sessions import wire_sessions
-from matchengine.venue.server.grants import require_account, require_order, wire_grants
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.translation import Translator, wire_order

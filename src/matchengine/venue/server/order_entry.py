@@ -37,11 +37,10 @@ from matchengine.util.answers import Answer, behind, head, pieces, size_of, whol
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
-from matchengine.venue.server.accounts import pack_limits
+from matchengine.venue.server.accounts import pack_limits, pack_request
 from matchengine.venue.server.batches import OrderRate, check_orders, check_size
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
-from matchengine.venue.server.grants import pack_request
 from matchengine.venue.server.instrument_rules import instrument_answer, pack_instrument, pack_rules
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of
