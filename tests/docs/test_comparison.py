@@ -30,7 +30,7 @@ EVIDENCE = {
     ],
     "account limits": ["Open orders count like positions"],
     "cancel on disconnect": [
-        "tests/venue/server/test_fix_clients.py: test_orders_end_soon_after_the_connection_if_the_client_wants_that"
+        "tests/gateways/fix/test_fix_clients.py: test_orders_end_soon_after_the_connection_if_the_client_wants_that"
     ],
     "market data feeds": [
         "tests/integration/test_followers_of_nodes.py: test_every_fill_is_told_once_whatever_happens_to_the_nodes"

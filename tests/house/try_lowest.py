@@ -21,7 +21,7 @@ TESTS = (
     "tests/monitoring",
     "tests/replication/auth/test_cert_command.py",
     "tests/gateways/web/test_server.py",
-    "tests/venue/server/test_health_and_reflection.py",
+    "tests/replication/server/test_health_and_reflection.py",
     "tests/gateways/web/test_web_command.py",
     "tests/gateways/web/test_web_gateway.py",
 )

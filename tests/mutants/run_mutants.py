@@ -50,7 +50,11 @@ PARTS = {
     "sessions": Part("src/matchengine/replication/sessions", ("tests/replication/sessions",), 30),
     "exchange": Part("src/matchengine/exchange", ("tests/exchange",), 50),
     "kernel": Part("src/matchengine/exchange/kernel", ("tests/exchange/test_random_batches.py", "tests/exchange"), 60),
-    "client": Part("src/matchengine/replication/client", ("tests/replication/client", "tests/venue/server"), 30),
+    "client": Part(
+        "src/matchengine/replication/client",
+        ("tests/replication/client", "tests/replication/server", "tests/venue"),
+        30,
+    ),
 }
 
 #: The tests compare the exchange with this code; nodes do not run it.

@@ -37,7 +37,7 @@ _RUNNER = pytest.StashKey[asyncio.Runner]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.stash[_RUNNER] = asyncio.Runner()
+    config.stash.setdefault(_RUNNER, asyncio.Runner())  # other directories import this file
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
@@ -230,7 +230,7 @@ class ServedNode(RaftNode):
 
 
 @pytest.fixture(autouse=True)
-def _engine_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+def backend_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(group, "make_backend", lambda config, _machine, node, _tls: ServedBackend(config, node))
 
 

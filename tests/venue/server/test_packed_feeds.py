@@ -22,11 +22,9 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds as client_feeds
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.venue.feeds import trades as trades_module
 from matchengine.venue.feeds.feed import Feed, Span
 from matchengine.venue.feeds.history import AppliedBatch
 from matchengine.venue.server import feeds, subscribers, trade_stream
-from matchengine.venue.server import subscribers as rests
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.work_share import WorkShare
 from matchengine.venue.typed_records import ReportRow, reason_name
@@ -170,14 +168,14 @@ def test_a_reason_of_a_newer_node_is_told_as_its_number():
 
 
 def test_the_latest_trades_are_found_once_for_all_subscribers(monkeypatch):
-    monkeypatch.setattr(trades_module, "_KEPT_BYTES", 2 * (trades_module._OVERHEAD + TRADE.size))
-    recent, searched = trades_module.RecentTrades(), []
+    monkeypatch.setattr(trade_stream, "_KEPT_BYTES", 2 * (trade_stream._OVERHEAD + TRADE.size))
+    recent, searched = trade_stream.RecentTrades(), []
 
     def pack_trades(updates, instrument, index, time):
         searched.append(index)
         return public_trades.pack_trades(updates, instrument, index, time)
 
-    monkeypatch.setattr(trades_module, "pack_trades", pack_trades)
+    monkeypatch.setattr(trade_stream, "pack_trades", pack_trades)
     for index in (1, 2, 1, 2, 3, 2, 1):
         span = Span(index - 1, index, index, 9, (traded(1, index),), None)
         assert list(recent.of(1, span)) == [TRADE.pack(index, 100, 5, index, 9, Side.SELL)]
@@ -187,7 +185,7 @@ def test_the_latest_trades_are_found_once_for_all_subscribers(monkeypatch):
 @pytest.mark.parametrize("others", [1, 5000])
 def test_the_trades_of_other_instruments_in_a_batch_are_left_out(others):
     batch = AppliedBatch(3, 9, (), (), (traded(2, 6) * others, traded(1, 7) + traded(257, 8)))
-    found = trades_module.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
+    found = trade_stream.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
     assert b"".join(found) == TRADE.pack(7, 100, 5, 3, 9, Side.SELL)
 
 
@@ -199,7 +197,7 @@ def test_a_read_of_trades_ends_with_a_full_slice_and_after_some_spans(instrument
         feed.add(index, AppliedBatch(index, 9, (), (), ()), 1, (traded(instrument, index),))
     following = SimpleNamespace(trades_share=WorkShare(), packed_per_slice=2)
     stream = trade_stream.TradeStream(
-        following, trades_module.RecentTrades(), SimpleNamespace(number=1), pb.Instrument(), None
+        following, trade_stream.RecentTrades(), SimpleNamespace(number=1), pb.Instrument(), None
     )
     assert stream._read(feed, 0)[0] == reached
 
@@ -225,8 +223,10 @@ async def test_messages_are_smaller_for_many_subscribers(market, monkeypatch):
 )
 async def test_a_subscriber_rests_after_much_updates_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
     slept = []
-    monkeypatch.setattr(rests, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
-    await rests.rest(SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, rests.REPORTS_S)
+    monkeypatch.setattr(subscribers, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
+    await subscribers.rest(
+        SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, subscribers.REPORTS_S
+    )
     assert slept == pytest.approx(rests_s)
 
 

@@ -7,7 +7,7 @@ import time
 from contextlib import asynccontextmanager
 
 import pytest
-from fix_desk import exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.gateways.fix import queries
 from matchengine.gateways.fix.link import FixLink

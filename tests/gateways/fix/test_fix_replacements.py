@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 
 import pytest
-from fix_desk import RESET, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import RESET, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.gateways.fix.order_terms import check_terms
 from matchengine.v1 import exchange_pb2 as pb

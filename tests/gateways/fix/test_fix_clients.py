@@ -8,7 +8,7 @@ import time
 from contextlib import suppress
 
 import pytest
-from fix_desk import RESET, exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import RESET, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from fix_client import FixClient
 from matchengine.gateways.fix import execution, fix_session, trader

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.exchange.types import SelfTrade
 from matchengine.v1 import exchange_pb2 as pb
