@@ -84,6 +84,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     async def run(self) -> None:
         """Start, and serve until the process gets SIGTERM or Ctrl-C; for a process that exists for this node.
 
+        Unlike :meth:`start`, it tunes the process: threads, garbage collector, malloc, open files and gRPC's log.
         Raises what :meth:`start` and :meth:`wait_stopped` raise.
         """
         await run_node(self._raft)

@@ -6,6 +6,7 @@ import asyncio
 import re
 import time
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from backend_nodes import leads, until
@@ -152,5 +153,24 @@ def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_across_a
             monkeypatch.setattr(clock_watch, "time", both_clocks_later(seconds * 10**9))
             await a.group.clock._compare(is_urgent=False)
             assert bool(a.group.now_ns()) is is_confirmed
+
+    play(scenario, "matchengine")
+
+
+def test_comparisons_share_a_channel_until_a_call_on_it_fails(play, monkeypatch):
+    monkeypatch.setattr(clock_watch, "_FIRST_S", 3600)
+    monkeypatch.setattr(clock_watch, "_INTERVAL_S", 3600)
+
+    async def scenario(nodes):
+        a, b = await cluster(nodes, "ab")
+        await a.group.clock._compare(is_urgent=False)
+        opened = Mock(wraps=clock_watch.peer_channel)
+        monkeypatch.setattr(clock_watch, "peer_channel", opened)
+        await a.group.clock._compare(is_urgent=False)
+        assert not opened.called
+        await b.stop()
+        for _ in range(2):
+            await a.group.clock._compare(is_urgent=False)
+        assert opened.called
 
     play(scenario, "matchengine")

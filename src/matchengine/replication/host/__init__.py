@@ -1,1 +1,1 @@
-"""Adapters that run the node's logic on asyncio, threads and the wall clock."""
+"""A node on asyncio: the replicated group, the host with its ports, and the process that runs them."""

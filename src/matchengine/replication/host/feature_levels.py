@@ -143,7 +143,8 @@ class FeatureLevels:
     async def _require_leadership(self) -> None:
         """Only a leader knows all members.  The read confirms that it leads and that its levels are current."""
         if not self._node.is_leader:
-            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
+            status = await self._node.status()
+            raise NotLeaderError(status.leader_id, status.leader_address)
         await self._node.read_index()
 
     def _require_active(self) -> Levels:

@@ -12,15 +12,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
-from matchengine.errors import (
-    BusyError,
-    MachineError,
-    MatchEngineError,
-    NotLeaderError,
-    RefusedError,
-    StoppedError,
-    text_of,
-)
+from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.choose import make_backend
 from matchengine.replication.backends.cluster_identity import keep_identity
@@ -47,14 +39,10 @@ T = TypeVar("T")
 
 
 class Group:
-    """This node's replica of ``machine``; ``on_failure(error)`` is called if the backend stops by itself."""
+    """This node's replica of ``machine``; ``on_stop(error)`` is called when the backend has stopped."""
 
     def __init__(
-        self,
-        config: NodeConfig,
-        machine: StateMachine,
-        tls: TlsDirectory | None,
-        on_failure: Callable[[Exception], None],
+        self, config: NodeConfig, machine: StateMachine, tls: TlsDirectory | None, on_stop: Callable[[Exception], None]
     ) -> None:
         self.config, self.machine, self.tls = config, machine, tls
         self.measurements = Measurements() if config.metrics else None
@@ -68,7 +56,7 @@ class Group:
         self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
         self._proposals = GroupedProposals(self._propose, scheduler)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
-        self._on_failure = on_failure
+        self._on_stop = on_stop
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
@@ -109,13 +97,7 @@ class Group:
 
     def stopped(self, error: Exception) -> None:
         """See :class:`contracts.backend.Listener`."""
-        if isinstance(error, StoppedError):
-            return  # the node was asked to stop
-        # The log shows where a program failed.  For a failure of the environment, the text is enough.
-        is_fault = isinstance(error, MachineError) or not isinstance(error, MatchEngineError)
-        fields = {"node": self.config.id, "error": text_of(error)}
-        logger.critical("node %(node)s stops: %(error)s", fields, exc_info=error if is_fault else None)
-        self._on_failure(error)
+        self._on_stop(error)
 
     def soft_state_changed(self, state: SoftState) -> None:
         """See :class:`contracts.backend.Listener`."""

@@ -10,7 +10,7 @@ from typing import Any, Final, Protocol
 
 import grpc
 
-from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.errors import MachineError, MatchEngineError, StoppedError, text_of
 from matchengine.replication.admission.admission import Admission
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
@@ -53,7 +53,7 @@ class Host:
     ) -> None:
         self._config, self._add_services = config, add_services
         self.tls = _open_tls(config)
-        self.group = Group(config, machine, self.tls, self._group_failed)
+        self.group = Group(config, machine, self.tls, self._group_stopped)
         self.admission = Admission(config, self.group.read_index)
         self._tasks: set[asyncio.Task[None]] = set()
         self._endpoints: list[Endpoint] = []
@@ -154,7 +154,13 @@ class Host:
         """Whether this node was asked to stop, or has failed."""
         return self._closing is not None
 
-    def _group_failed(self, error: Exception) -> None:
+    def _group_stopped(self, error: Exception) -> None:
+        if isinstance(error, StoppedError):
+            return  # the node was asked to stop
+        # The log shows where a program failed.  For a failure of the environment, the text is enough.
+        is_fault = isinstance(error, MachineError) or not isinstance(error, MatchEngineError)
+        fields = {"node": self._config.id, "error": text_of(error)}
+        logger.critical("node %(node)s stops: %(error)s", fields, exc_info=error if is_fault else None)
         self._failure = error
         if self.group.has_opened:
             self._begin_to_stop()

@@ -43,16 +43,6 @@ class LocalMember(Protocol):
         """Whether this node leads, as far as it knows."""
         ...
 
-    @property
-    def leader_id(self) -> str:
-        """Id of the known leader, or ``""``."""
-        ...
-
-    @property
-    def leader_address(self) -> str:
-        """Address of the known leader, or ``""``."""
-        ...
-
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
         """Replicate one entry for the session table; the future gets its index and result."""
         ...
