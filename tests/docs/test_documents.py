@@ -2,7 +2,6 @@
 
 import re
 import shlex
-from pathlib import Path
 
 import pytest
 from tests.docs.page_blocks import PAGES, ROOT, blocks_of
@@ -177,7 +176,7 @@ def put(machine, index, data):
 @pytest.mark.parametrize(("page", "heading"), [("docs/architecture.md", "## Layers"), ("AGENTS.md", "# Layout")])
 def test_the_layout_has_a_place_for_everything(page, heading):
     section = (ROOT / page).read_text().partition(f"\n{heading}\n")[2].partition("\n#")[0]
-    named = {Path(name).stem for name in re.findall(r"`([\w./]+)`", section)}
+    named = set(re.findall(r"(\w+)(?:/|\.py)", section))
     root = {path.stem for path in (ROOT / "src" / "matchengine").iterdir() if path.is_dir() or path.suffix == ".py"}
     assert root - {"__init__", "__pycache__"} - named == set()
 
