@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 
 import pytest
-from hand_scheduler import HandScheduler
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,7 +15,6 @@ from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.ingress.command_gatherer import GATHERING, CommandGatherer, GatheringLimits
-from matchengine.replication.ingress.grouping import GroupingLimits
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry
 from matchengine.replication.sessions import (
     COMMAND_ROW,
@@ -55,8 +53,10 @@ class Node:
         #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
-        self.loop = HandScheduler()
-        self.gatherer = CommandGatherer(self.propose, lambda: self.machine.levels.library, self.loop, limits)
+        self.at_end_of_turn = []
+        self.gatherer = CommandGatherer(
+            self.propose, lambda: self.machine.levels.library, self.at_end_of_turn.append, limits
+        )
         self.apply(raise_levels_envelope(Levels(1, 0)))
         for session in range(1, 301):
             self.apply(open_envelope(f"{session % 2}", session))
@@ -84,7 +84,8 @@ class Node:
         return envelope
 
     def end_turn(self) -> None:
-        self.loop.end_turn()
+        while self.at_end_of_turn:
+            self.at_end_of_turn.pop(0)()
 
     def arrive(self, session: int, sequence: int, payload: bytes = b"x") -> bytes:
         command = SessionCommand(session, sequence, 0, payload)
@@ -109,45 +110,34 @@ def gathered(*commands: tuple[int, int]) -> bytes:
     return commands_envelope([SessionCommand(session, sequence, 0, b"x") for session, sequence in commands])
 
 
-def test_two_entries_go_at_once_and_what_comes_then_goes_together_when_one_is_done():
+def test_what_comes_while_an_entry_is_in_flight_goes_together_when_that_is_done():
     node = Node()
-    first, second = node.send(1, 1), node.send(2, 1)
-    assert node.proposed == [first, second]
+    first = node.send(1, 1)
     for session in (3, 4, 5):
         node.send(session, 1)
-    assert node.gatherer.has_waiting
-    assert len(node.proposed) == 2
+    assert (node.proposed, node.gatherer.has_waiting) == ([first], True)
     node.commit()
-    assert node.proposed[2:] == [gathered((3, 1), (4, 1), (5, 1))]
-    assert not node.gatherer.has_waiting
-    node.send(6, 1)
-    assert len(node.proposed) == 3
-    node.commit()
-    assert node.proposed[3:] == [gathered((6, 1))]
+    assert (node.proposed[1:], node.gatherer.has_waiting) == ([gathered((3, 1), (4, 1), (5, 1))], False)
 
 
 def test_the_commands_of_one_turn_share_an_entry():
     node = Node()
     for session in (1, 2, 3):
         node.arrive(session, 1)
-    assert (node.proposed, len(node.loop.at_end_of_turn)) == ([], 1)
+    assert (node.proposed, len(node.at_end_of_turn)) == ([], 1)
     node.end_turn()
-    for session in (4, 5):
-        node.arrive(session, 1)
-    node.end_turn()
-    assert node.proposed == [gathered((1, 1), (2, 1), (3, 1)), gathered((4, 1), (5, 1))]
+    assert node.proposed == [gathered((1, 1), (2, 1), (3, 1))]
 
 
-def test_the_end_of_a_turn_adds_no_third_entry():
+def test_the_end_of_a_turn_adds_no_second_entry():
     node = Node()
-    node.send(1, 1)
     node.arrive(2, 1)
     node.gatherer.send_waiting()
     node.arrive(3, 1)
     node.end_turn()
-    assert len(node.proposed) == 2
+    assert len(node.proposed) == 1
     node.commit()
-    assert node.proposed[2:] == [gathered((3, 1))]
+    assert node.proposed[1:] == [gathered((3, 1))]
 
 
 def test_a_client_alone_waits_for_nothing_but_its_own_entry():
@@ -169,20 +159,6 @@ def test_each_command_gets_its_own_answer_and_the_index_of_the_entry():
     assert [answer.payload for answer in answers] == [b"1", b"2", b"3", b"4", b"5"]
     assert node.told[5, 1].index == node.told[3, 1].index == answers[2].value == node.index
     assert decode_answer(node.told[4, 3].result).status is SessionStatus.SEQUENCE_GAP
-
-
-def test_a_crowd_is_counted_in_sessions():
-    node = Node()
-    for sequence in range(1, 20):
-        node.arrive(1, sequence)
-    node.end_turn()
-    node.commit()
-    assert not node.loop.after_pause
-    for session in range(2, 2 + GATHERING.grouping.crowd):
-        node.arrive(session, 1)
-    node.end_turn()
-    node.commit()
-    assert node.loop.after_pause
 
 
 # --- large commands -------------------------------------------------------------------------
@@ -208,12 +184,12 @@ def test_large_commands_are_compressed_from_level_3_on():
 
 def test_a_large_command_does_not_overtake_a_small_one_of_its_session():
     node = Node()
-    for session in (1, 2, 3, 4):
+    for session in (1, 3, 4):
         node.send(session, 1)
     assert node.send(5, 1, LARGE) == node.proposed[-1]
-    assert len(node.proposed) == 3, "commands of other sessions wait on"
+    assert len(node.proposed) == 2, "commands of other sessions wait on"
     large = node.send(4, 2, LARGE)
-    assert node.proposed[3:] == [gathered((3, 1), (4, 1)), large]
+    assert node.proposed[2:] == [gathered((3, 1), (4, 1)), large]
 
 
 # --- full entries ---------------------------------------------------------------------------
@@ -224,30 +200,30 @@ def test_commands_that_fill_an_entry_go_at_once():
     node = Node()
     size = 1000
     room = (MAX_ENTRY_BYTES - ENVELOPE.size) // (COMMAND_ROW.size + size)
-    for session in range(1, room + 3):
+    for session in range(1, room + 2):
         node.send(session, 1, bytes(size))
+    assert len(node.proposed) == 1
+    node.send(room + 2, 1, bytes(size))
     assert len(node.proposed) == 2
-    node.send(room + 3, 1, bytes(size))
-    assert len(node.proposed) == 3
-    assert MAX_ENTRY_BYTES - COMMAND_ROW.size - size < len(node.proposed[2]) <= MAX_ENTRY_BYTES
+    assert MAX_ENTRY_BYTES - COMMAND_ROW.size - size < len(node.proposed[1]) <= MAX_ENTRY_BYTES
     assert node.gatherer.has_waiting
 
 
 def test_an_entry_may_be_filled_to_the_last_byte():
     node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)))
-    for session in (1, 2, 3, 4):
+    for session in (1, 2, 3):
         node.send(session, 1, bytes(10))
-    assert len(node.proposed) == 2
+    assert len(node.proposed) == 1
     node.send(5, 1, b"")
-    assert len(node.proposed[2]) == ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)
+    assert len(node.proposed[1]) == ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)
 
 
-def test_while_full_entries_are_in_flight_commands_wait_for_all_but_one():
-    node = Node(limits=GatheringLimits(GroupingLimits(crowd=100), large_bytes=100, entry_bytes=200))
+def test_while_full_entries_are_in_flight_commands_wait_for_all_of_them():
+    node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=200))
     for session in range(1, 12):
         node.send(session, 1, bytes(30))
     assert len(node.in_flight) > 3
-    while len(node.in_flight) > 2:
+    while len(node.in_flight) > 1:
         node.commit()
         assert node.gatherer.has_waiting
     node.commit()
@@ -258,10 +234,10 @@ def test_an_entry_that_must_not_overtake_commands_sends_them_before():
     node = Node()
     node.gatherer.send_waiting()
     assert node.proposed == []
-    for session in (1, 2, 3, 4):
+    for session in (1, 3, 4):
         node.send(session, 1)
     node.gatherer.send_waiting()
-    assert node.proposed[2:] == [gathered((3, 1), (4, 1))]
+    assert node.proposed[1:] == [gathered((3, 1), (4, 1))]
 
 
 def test_the_number_of_commands_without_an_outcome_is_bounded():
@@ -271,7 +247,7 @@ def test_the_number_of_commands_without_an_outcome_is_bounded():
     assert isinstance(node.told[6, 1], Failure)
     assert isinstance(node.told[6, 1].error, BusyError)
     node.send(7, 1, LARGE)
-    assert len(node.proposed) == 3, "large commands are bounded by the engine"
+    assert len(node.proposed) == 2, "large commands are bounded by the engine"
     node.commit()
     node.send(6, 2)
     assert (6, 2) not in node.told
@@ -291,12 +267,12 @@ def test_when_the_level_is_raised_the_entries_before_do_not_count():
     for session in (1, 2, 3):
         node.send(session, 1)
     node.raise_to(2)
-    for session in (1, 2, 3, 4):
+    for session in (1, 3, 4):
         node.send(session, 2)
-    assert len(node.proposed) == 5
+    assert len(node.proposed) == 4
     for _ in range(4):
         node.commit()
-    assert node.proposed[5:] == [gathered((3, 2), (4, 2))]
+    assert node.proposed[4:] == [gathered((3, 2), (4, 2))]
 
 
 # --- failures -------------------------------------------------------------------------------
@@ -305,9 +281,8 @@ def test_when_the_level_is_raised_the_entries_before_do_not_count():
 @pytest.mark.parametrize("error", [NotLeaderError(), BusyError(), UnknownOutcomeError(), StoppedError()])
 def test_the_error_of_an_entry_reaches_each_of_its_commands(error):
     node = Node()
-    for session in (1, 2, 3, 4):
+    for session in (1, 3, 4):
         node.send(session, 1)
-    node.commit()
     node.commit()
     node.fail(error)
     assert node.told[3, 1] == node.told[4, 1] == Failure(error)
@@ -316,13 +291,12 @@ def test_the_error_of_an_entry_reaches_each_of_its_commands(error):
 def test_what_waits_when_leadership_is_lost_is_refused_by_the_backend():
     """The entries in flight may still take effect; what has waited never does."""
     node = Node()
-    for session in (1, 2, 3, 4):
+    for session in (1, 3, 4):
         node.send(session, 1)
     node.fail(UnknownOutcomeError())
-    node.fail(UnknownOutcomeError())
     node.fail(NotLeaderError())
-    errors = [type(node.told[session, 1].error) for session in (1, 2, 3, 4)]
-    assert errors == [UnknownOutcomeError, UnknownOutcomeError, NotLeaderError, NotLeaderError]
+    errors = [type(node.told[session, 1].error) for session in (1, 3, 4)]
+    assert errors == [UnknownOutcomeError, NotLeaderError, NotLeaderError]
     node.send(1, 2)
     assert len(node.in_flight) == 1
 
@@ -335,14 +309,14 @@ def test_a_node_that_stops_leaves_nothing_waiting():
     while node.in_flight:
         node.fail(UnknownOutcomeError())
     errors = [type(node.told[1, sequence].error) for sequence in range(1, 6)]
-    assert errors == [UnknownOutcomeError] * 2 + [StoppedError] * 3
+    assert errors == [UnknownOutcomeError] + [StoppedError] * 4
     node.send(1, 6)
     assert isinstance(node.told[1, 6], Failure)
 
 
 def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait():
     node = Node()
-    for session in (1, 2, 3):
+    for session in (1, 3):
         node.send(session, 1)
     node.gatherer.propose(SessionCommand(4, 1, 0, b"x"), lambda _: None)
     data, done = node.in_flight.popleft()
@@ -357,7 +331,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 
     node.told = Answering()
     done(outcome)
-    assert node.proposed[2:] == [gathered((3, 1), (4, 1), (3, 2))]
+    assert node.proposed[1:] == [gathered((3, 1), (4, 1), (3, 2))]
 
 
 # --- any course -----------------------------------------------------------------------------
@@ -366,8 +340,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 @given(st.integers(0, 2**32))
 def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
     random = Random(seed)
-    grouping = GroupingLimits(groups=random.randrange(1, 4), crowd=random.choice([3, 100]))
-    limits = GatheringLimits(grouping, random.choice([20, 100]), random.choice([200, 500]))
+    limits = GatheringLimits(random.choice([20, 100]), random.choice([200, 500]))
     node = Node(random.choice([1, 2]), limits)
     last = dict.fromkeys(range(1, 6), 0)
     payloads = {}
@@ -384,13 +357,10 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             node.raise_to(2)
         if random.random() < 0.7:
             node.end_turn()
-        if node.loop.after_pause and random.random() < 0.3:
-            node.loop.end_pause(random.choice([0, 1]))
-        is_full = len(node.in_flight) >= (grouping.groups if grouping.crowd > len(last) else 1)
-        assert node.gatherer.has_waiting <= bool(is_full or node.loop.at_end_of_turn or node.loop.after_pause)
+        assert node.gatherer.has_waiting <= bool(node.in_flight or node.at_end_of_turn)
     node.end_turn()
-    while node.in_flight or node.loop.after_pause:
-        (node.commit if node.in_flight else node.loop.end_pause)()
+    while node.in_flight:
+        node.commit()
     assert node.told.keys() == payloads.keys()
     assert {key: decode_answer(outcome.result).payload for key, outcome in node.told.items()} == payloads
     assert all(len(data) <= limits.entry_bytes for data in node.proposed)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from hand_scheduler import HandScheduler
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
@@ -27,7 +26,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = CommandGatherer(self.propose, lambda: 0, HandScheduler())
+        self.commands = CommandGatherer(self.propose, lambda: 0, lambda send: send())
 
     def propose(self, data, done):
         self.proposed.append(data)

@@ -16,7 +16,6 @@ from planting import Planted, around
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.world import World
 
-NO_CROWD = 1000
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GATHERED, *MARKET)
 
 
@@ -34,7 +33,6 @@ def find(planted: Planted) -> Result:
         world.order_entry = 0.0  # most bugs are not there, and are found sooner without it
         # The same holds for delays that only save work.
         world.limits["max_lag_ticks"] = 0
-        world.crowd = NO_CROWD
         planted.habits(world)
 
     with pytest.MonkeyPatch.context() as patch:

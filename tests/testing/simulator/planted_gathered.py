@@ -7,15 +7,13 @@ from plants import execute_again_at_once
 
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
 from matchengine.replication.ingress.command_gatherer import CommandGatherer, GatheringLimits
-from matchengine.replication.ingress.grouping import GroupingLimits
 from matchengine.replication.sessions import SessionLimits
 from matchengine.replication.sessions.gathered import GatheredExecution
 from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
-ONE = GroupingLimits(groups=1)
 #: Clients send much at once, and commands have to wait for an entry.
-gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(ONE), burst=40)
+gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(), burst=40)
 slow = like(gathering, disk_latency=(20 * MS, 250 * MS))
 compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GatheringLimits(large_bytes=200))
 
@@ -47,14 +45,13 @@ GATHERED = (
             (F.SUCCESSION, F.PAUSE),
             habits=like(gathering, session_limits=SessionLimits(answers_per_session=4))),
     Planted("commands that wait are forgotten when an entry fails", "", "bounded memory",
-            edited(CommandGatherer.send_waiting, {
-                "lambda: self._settle(sent, outcome))":
-                "lambda: (self._settle(sent, outcome),"
-                " isinstance(outcome, Failure) and self._grouping._waiting.clear()))"}),
+            edited(CommandGatherer._settle, {
+                "self._unanswered -= len(sent)":
+                "self._unanswered -= len(sent); isinstance(outcome, Failure) and self._waiting.clear()"}),
             (F.SUCCESSION, F.TRANSFER), habits=gathering, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(CommandGatherer.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
-            habits=like(gathering, gathering=GatheringLimits(ONE, large_bytes=200))),
+            habits=like(gathering, gathering=GatheringLimits(large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
             edited(CommandGatherer.propose, {"level < GATHERED_COMMANDS": "False"}), (),
             habits=like(gathering, library_levels=())),

@@ -21,12 +21,11 @@ from matchengine.replication.contracts.backend import Done, EngineStatus, Failur
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.feature_levels import FeatureLevels
-from matchengine.replication.host.grouped_proposals import GroupedProposals
-from matchengine.replication.host.loop_scheduler import LoopScheduler
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, settler
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, ServerId, Term
@@ -36,6 +35,10 @@ from matchengine.util.shielding import shield
 logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
+
+
+def _soon(action: Callable[[], None]) -> None:
+    asyncio.get_running_loop().call_soon(action)
 
 
 class Group:
@@ -51,10 +54,9 @@ class Group:
         self.clock = ClockWatch(self)
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
-        scheduler = LoopScheduler()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, scheduler)
-        self._proposals = GroupedProposals(self._propose, scheduler)
+        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, _soon)
+        self._proposals = GroupedProposals(self._propose, _soon)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
         self._on_stop = on_stop
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]

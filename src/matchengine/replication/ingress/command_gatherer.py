@@ -1,6 +1,6 @@
 """Puts the small commands of many sessions into common entries of the log, which cost less than one for each.
 
-:mod:`ingress.grouping` decides when the commands that wait are sent.  They also go when they fill an entry.  A
+:mod:`ingress.group_commit` decides when the commands that wait are sent.  They also go when they fill an entry.  A
 large command always goes out at once, in an entry of its own, and compressed.
 
 Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
@@ -12,13 +12,14 @@ commands waits, and the backend bounds what is in flight by bytes.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final, TypeAlias
 
 import msgspec
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
-from matchengine.replication.ingress.grouping import Grouping, GroupingLimits, Scheduler
+from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit, Soon
 from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
 from matchengine.replication.sessions import (
@@ -37,13 +38,11 @@ Propose: TypeAlias = Callable[[bytes, Done], None]
 class GatheringLimits(msgspec.Struct, frozen=True):
     """When commands share an entry.
 
-    Each group of the ``grouping`` is an entry, and each session a client.  A command of ``large_bytes`` is large; an
-    entry of ``entry_bytes`` has room for a smaller one.  At most so many small ``commands`` may be without an outcome;
-    this is the backends' limit for entries.
+    A command of ``large_bytes`` is large; an entry of ``entry_bytes`` has room for a smaller one.  At most so many
+    small ``commands`` may be without an outcome; this is the backends' limit for entries.
     """
 
-    grouping: GroupingLimits = GroupingLimits()
-    large_bytes: int = 4 * 1024
+    large_bytes: int = LARGE_BYTES
     entry_bytes: int = MAX_ENTRY_BYTES
     commands: int = 64 * 1024
 
@@ -58,12 +57,12 @@ class CommandGatherer:
         self,
         propose: Propose,
         level: Callable[[], int],
-        scheduler: Scheduler,
+        soon: Soon,
         limits: GatheringLimits = GATHERING,
     ) -> None:
         self._propose = propose
         self._level = level
-        self._grouping = Grouping(self.send_waiting, scheduler, limits.grouping)
+        self._group_commit = GroupCommit(self.send_waiting, soon)
         self._limits = limits
         #: Small commands that have no outcome yet, waiting ones included.
         self._unanswered = 0
@@ -99,7 +98,7 @@ class CommandGatherer:
         self._callbacks.append(done)
         self._waiting_bytes += size
         self._unanswered += 1
-        self._grouping.add(command.session_id)
+        self._group_commit.request()
 
     def send_waiting(self) -> None:
         """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
@@ -107,8 +106,8 @@ class CommandGatherer:
             return
         envelope, sent = commands_envelope(self._waiting), self._callbacks
         self._waiting, self._callbacks, self._waiting_bytes = [], [], ENVELOPE.size
-        sessions = self._grouping.begin()
-        self._propose(envelope, lambda outcome: self._grouping.end(sessions, lambda: self._settle(sent, outcome)))
+        self._group_commit.begin(1)
+        self._propose(envelope, partial(self._group_commit.end, partial(self._settle, sent)))
 
     def _settle(self, sent: list[Done], outcome: Outcome | Failure) -> None:
         self._unanswered -= len(sent)

@@ -1,4 +1,4 @@
-"""Work for which no commit waits, and which is put off while small appends follow each other closely.
+"""Deferred replication: work for which no commit waits is put off while small appends follow each other closely.
 
 An append, its sync and its answer cost the same for one entry as for many.  So:
 

@@ -10,7 +10,6 @@ from typing import Final, TypeAlias
 from matchengine import compat
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
 from matchengine.replication.ingress.command_gatherer import GATHERING, GatheringLimits
-from matchengine.replication.ingress.grouping import GroupingLimits
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import ServerId
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
@@ -37,9 +36,7 @@ _LEVELS: Final = (
 )
 #: In some clusters most commands are large, or few fill an entry.
 _GATHERINGS: Final = (
-    GATHERING,
-    GatheringLimits(GroupingLimits(groups=1)),
-    GatheringLimits(GroupingLimits(groups=1)),
+    *(GATHERING,) * 3,
     GatheringLimits(large_bytes=400),
     GatheringLimits(large_bytes=1200, entry_bytes=2000),
 )
@@ -122,8 +119,6 @@ class Context:
     def _choose_delays(self, chance: Chance) -> None:
         self.limits["max_lag_ticks"] = chance.choice((0, 2, 2, 2, 5))
         self.limits["max_lag_bytes"] = chance.choice((500, 32 * 1024))
-        #: So many sessions are a crowd, whatever ``gathering`` says: simulated clusters have few clients.
-        self.crowd = chance.choice((2, 2, 3, GATHERING.grouping.crowd))
 
     def _choose_levels(self, chance: Chance) -> None:
         #: The library levels to which an operator raises the cluster, one after the other.

@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
-from msgspec.structs import replace
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.admission.request_memory import RequestMemory
@@ -27,7 +26,7 @@ from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
-from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.testing.simulator.timeline import MS
 from matchengine.util.answers import whole
 
 T = TypeVar("T")
@@ -83,42 +82,12 @@ class ServiceNetwork(ProcessNetwork, Protocol):
         ...
 
 
-#: How often a quiet client keeps a group from waiting for its crowd.
-_URGENT: Final = 0.05
-
-
-class _Scheduler:
-    """See :class:`matchengine.replication.ingress.grouping.Scheduler`; the process is busy or in a hurry by chance."""
-
-    def __init__(self, process: SimulatedProcess) -> None:
-        self._process = process
-        self._chance = process.context.stream("work", process.id)
-        self._worked_s = 0.0
-
-    def soon(self, action: Callable[[], None]) -> None:
-        self._process.before_pump(action)
-
-    def later(self, delay_s: float, action: Callable[[], None]) -> None:
-        self._worked_s += self._chance.choice((0, delay_s / 2))
-        self._process.context.timeline.after(round(delay_s * SECOND), self._process.enter, action)
-
-    def worked_s(self) -> float:
-        return self._worked_s
-
-    def is_urgent(self) -> bool:
-        return self._chance.happens(_URGENT)
-
-    def begin_group(self) -> None:
-        """Simulated clients have no turns."""
-
-
 class _ObservedGatherer(CommandGatherer):
     """Reports every command to the observer; ``in_flight`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.gathering
-        limits = replace(limits, grouping=replace(limits.grouping, crowd=process.context.crowd))
-        super().__init__(self._propose_entry, lambda: sessions.levels.library, _Scheduler(process), limits)
+        super().__init__(self._propose_entry, lambda: sessions.levels.library, process.before_pump, limits)
         self._process = process
         self.in_flight = 0
 
@@ -132,7 +101,7 @@ class _ObservedGatherer(CommandGatherer):
         self.in_flight += 1
         process.observer.asked(process, command)
         super().propose(command, on_outcome)
-        if not self._grouping.is_open and self.has_waiting:
+        if self._group_commit.in_flight and self.has_waiting:
             process.context.traps.comes(Moment.COMMANDS_WAIT, process.id)
 
     def _propose_entry(self, data: bytes, done: Done) -> None:

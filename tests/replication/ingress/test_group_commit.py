@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from hand_scheduler import HandScheduler
-
 from matchengine.replication.contracts.backend import Outcome
-from matchengine.replication.host.grouped_proposals import GroupedProposals
-from matchengine.replication.ingress.grouping import GroupingLimits
+from matchengine.replication.ingress.group_commit import GroupedProposals
 
 
 class Node:
     def __init__(self) -> None:
-        self.loop = HandScheduler()
+        self._at_end_of_turn = []
         self.log: list[tuple[bytes, bytes]] = []
         self.told: list[tuple[bytes, int]] = []
         self._callbacks = []
-        self._proposals = GroupedProposals(self._append, self.loop, GroupingLimits(crowd=3))
+        self._proposals = GroupedProposals(self._append, self._at_end_of_turn.append)
 
     def _append(self, data, done, extensions) -> None:
         self.log.append((data, extensions))
@@ -27,25 +24,24 @@ class Node:
     def turn(self, *commands: bytes) -> None:
         for data in commands:
             self.arrive(data)
-        self.loop.end_turn()
+        while self._at_end_of_turn:
+            self._at_end_of_turn.pop(0)()
 
     def commit(self, *indexes: int) -> None:
         for index in indexes:
             self._callbacks[index - 1](Outcome(index))
 
 
-def test_a_group_ends_with_its_last_command_and_the_next_one_waits_for_as_many():
+def test_a_group_ends_with_its_last_command_and_the_next_one_goes_then():
     node = Node()
     node.turn(b"a", b"b", b"c")
     node.turn(b"d")
     node.commit(1, 2)
-    assert not node.loop.after_pause
+    node.turn(b"e")
+    assert len(node.log) == 3
     node.commit(3)
     assert node.told == [(b"a", 1), (b"b", 2), (b"c", 3)]
-    node.turn(b"e", b"f")
-    assert len(node.log) == 3
-    node.turn(b"g")
-    assert b"".join(data for data, _ in node.log) == b"abcdefg"
+    assert b"".join(data for data, _ in node.log) == b"abcde"
 
 
 def test_a_large_command_goes_at_once_and_overtakes_nothing():
