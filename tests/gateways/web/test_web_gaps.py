@@ -48,7 +48,7 @@ def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
         gateway, (address,) = gateway_of("ACME"), free_addresses(1)
         gateway.close = turns
         monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
-        feed = TradeFeed(reader_of(traded(1), pb.TradesResponse(gap=True, sequence=8), traded(9)), None, MARKET)
+        feed = TradeFeed(reader_of(traded(1), pb.TradesResponse(gap=True, sequence=8), traded(9)), MARKET)
         gateway.trades["ACME"] = feed
         async with (
             server.serving(gateway.settings, server.listen(address)),
@@ -70,7 +70,7 @@ def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
 
 def test_a_new_feed_begins_where_the_nodes_remember_without_a_warning(caplog):
     caplog.set_level("WARNING")
-    asyncio.run(TradeFeed(reader_of(pb.TradesResponse(gap=True, sequence=8)), None, MARKET).follow())
+    asyncio.run(TradeFeed(reader_of(pb.TradesResponse(gap=True, sequence=8)), MARKET).follow())
     assert not caplog.text
 
 
