@@ -101,7 +101,6 @@ func check(ctx context.Context, request any) error {
 // admitting has calls to Raft checked before gRPC reads their messages, so that a client cannot keep them open.
 func admitting(requireNode func(context.Context) error) grpc.ServerOption {
 	return grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-		connectionOf(ctx).hasCalled.Store(true)
 		if strings.HasPrefix(strings.TrimPrefix(call.FullMethodName, "/"), pb.RaftTransport_ServiceDesc.ServiceName+"/") {
 			return ctx, requireNode(ctx)
 		}

@@ -65,9 +65,9 @@ func runBridged(s settings, b *bridge) (err error) {
 		return err
 	}
 	access.setRaft(node.raft)
-	port := limitConnections(socket, s.connections, func() []string { return peerAddresses(node.raft, s.raftID) })
+	port := limitConnections(socket, s.connections)
 	if s.memory > 0 {
-		go newMemoryWatch(port, int64(s.memory)<<20).keep()
+		go newMemoryLimit(port, int64(s.memory)<<20).enforce()
 	}
 	options := slices.Concat(access.serverOptions, services.serverOptions(), cluster.serverOptions(), refuseMalformed())
 	server := grpc.NewServer(options...)

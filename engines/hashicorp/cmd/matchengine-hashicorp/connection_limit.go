@@ -36,22 +36,20 @@ type limitedListener struct {
 	open     sync.Map // of *countedConnection
 	count    atomic.Int64
 	loggedAt time.Time
-	held     heldHosts
 }
 
 // limitConnections allows the wanted number, or half of the files that this process may open if that is less.
-// The hosts in the addresses that peers returns are never held.
-func limitConnections(socket net.Listener, wanted uint64, peers func() []string) *limitedListener {
+func limitConnections(socket net.Listener, wanted uint64) *limitedListener {
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		wanted = min(wanted, uint64(files.Cur)/2)
 	}
-	return &limitedListener{Listener: socket, limit: int(wanted), held: heldHosts{peers: peers, hosts: map[string]*hostRecord{}}}
+	return &limitedListener{Listener: socket, limit: int(wanted)}
 }
 
 // Accept implements net.Listener, for one goroutine.
 func (l *limitedListener) Accept() (net.Conn, error) {
-	accepted, host, err := l.acceptUnheld()
+	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
@@ -59,24 +57,11 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if l.count.Load() >= int64(l.limit) {
 		l.makeRoom()
 	}
+	host := accepted.RemoteAddr().(*net.TCPAddr).IP.String()
 	connection := &countedConnection{Conn: accepted, listener: l, host: host, began: time.Now()}
 	l.open.Store(connection, nil)
 	l.count.Add(1)
 	return connection, nil
-}
-
-func (l *limitedListener) acceptUnheld() (net.Conn, string, error) {
-	for {
-		accepted, err := l.Listener.Accept()
-		if err != nil {
-			return nil, "", err
-		}
-		host := accepted.RemoteAddr().(*net.TCPAddr).IP.String()
-		if !l.held.has(host) {
-			return accepted, host, nil
-		}
-		_ = accepted.Close()
-	}
 }
 
 func (l *limitedListener) connections() (all []*countedConnection) {

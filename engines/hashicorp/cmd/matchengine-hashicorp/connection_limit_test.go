@@ -18,7 +18,7 @@ func TestAnAcceptedConnectionEndsWhenItsMachineIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	accepted, err := limitConnections(socket, 8, nil).Accept()
+	accepted, err := limitConnections(socket, 8).Accept()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,8 +23,6 @@ const (
 	maxAnswer  = 1 << 30
 	window     = 4 << 20
 	maxHeaders = 16 << 10 // as in the other half; gRPC by itself keeps 16 MiB for each connection
-	// A call that its client ends within this time was of no use.
-	atOnce = 20 * time.Millisecond
 )
 
 // payload is a message that passes as it is.
@@ -108,7 +106,9 @@ func (p *proxy) pass(_ any, client grpc.ServerStream) error {
 	if !ok {
 		return status.Error(codes.Internal, "a call without a method")
 	}
-	defer countCall(client.Context())()
+	calls := &connectionOf(client.Context()).calls
+	calls.Add(1)
+	defer calls.Add(-1)
 	ctx, cancel := context.WithCancel(client.Context())
 	defer cancel()
 	if sent, ok := metadata.FromIncomingContext(ctx); ok {
@@ -125,18 +125,6 @@ func (p *proxy) pass(_ any, client grpc.ServerStream) error {
 	return passAnswers(client, server)
 }
 
-// countCall counts a call until the function that it returns is called.
-func countCall(ctx context.Context) func() {
-	connection, began := connectionOf(ctx), time.Now()
-	connection.calls.Add(1)
-	return func() {
-		connection.calls.Add(-1)
-		if errors.Is(ctx.Err(), context.Canceled) && time.Since(began) < atOnce {
-			connection.giveUp()
-		}
-	}
-}
-
 func passRequests(client grpc.ServerStream, server grpc.ClientStream, cancel context.CancelFunc) {
 	for {
 		var message payload
@@ -148,7 +136,6 @@ func passRequests(client grpc.ServerStream, server grpc.ClientStream, cancel con
 			}
 			return
 		}
-		connectionOf(client.Context()).passed.Add(int64(len(message)))
 		if err := server.SendMsg(&message); err != nil {
 			return // the answers end with the reason
 		}
@@ -163,7 +150,6 @@ func passAnswers(client grpc.ServerStream, server grpc.ClientStream) error {
 	for err == nil {
 		var message payload
 		if err = server.RecvMsg(&message); err == nil {
-			connectionOf(client.Context()).passed.Add(int64(len(message)))
 			err = client.SendMsg(&message)
 		}
 	}
