@@ -43,16 +43,12 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 
 class Target(msgspec.Struct):
-    """A node with the instrument ACME; ``tls`` is the attacker's certificate, ``orders`` the size of a large book.
-
-    Attacks that need no channel of gRPC connect from the address ``source``.
-    """
+    """A node with the instrument ACME; ``tls`` is the attacker's certificate, ``orders`` the size of a large book."""
 
     address: str
     process_id: int
     tls: str = ""
     orders: int = 1_000_000
-    source: str = "127.0.0.1"
     order_entry: str = ""
 
 
@@ -88,9 +84,9 @@ async def connection(
     context = client_context(TlsDirectory(target.tls)) if is_secure else None
     if context:
         context.set_alpn_protocols(["h2"])
-    async with asyncio.timeout(1):  # the node may take no connections for a while
+    async with asyncio.timeout(1):  # the backlog may be full
         reader, writer = await asyncio.open_connection(
-            host, int(port), ssl=context, server_hostname=context and ANY_NODE, local_addr=(target.source, 0)
+            host, int(port), ssl=context, server_hostname=context and ANY_NODE
         )
     try:
         yield reader, writer
@@ -130,7 +126,7 @@ async def idle_connections(target: Target) -> AsyncIterator[None]:
         while True:
             with suppress(OSError, TimeoutError):
                 async with asyncio.timeout(1):
-                    open_ones.append(await asyncio.open_connection(host, int(port), local_addr=(target.source, 0)))
+                    open_ones.append(await asyncio.open_connection(host, int(port)))
             if len(open_ones) == 5000:
                 open_ones.pop(0)[1].close()
             yield
@@ -323,8 +319,8 @@ def reads(target: Target) -> AsyncIterator[None]:
     return calls(target, lambda opened: MarketDataStub(opened).Depth(pb.DepthRequest(symbol="ACME"), timeout=5))
 
 
-@attack("1,000 followers that do not read")
-async def silent_followers(target: Target) -> AsyncIterator[None]:
+@attack("1,000 subscribers that do not read")
+async def silent_subscribers(target: Target) -> AsyncIterator[None]:
     async with channel(target) as opened:
         _streams = [FeedsStub(opened).Book(pb.BookRequest(symbol="ACME")) for _ in range(1000)]
         while True:
@@ -332,8 +328,8 @@ async def silent_followers(target: Target) -> AsyncIterator[None]:
             yield
 
 
-@attack("followers that come and go")
-async def changing_followers(target: Target) -> AsyncIterator[None]:
+@attack("subscribers that come and go")
+async def changing_subscribers(target: Target) -> AsyncIterator[None]:
     async with channel(target) as opened:
         streams = []
         while True:

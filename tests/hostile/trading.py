@@ -27,7 +27,6 @@ class Observation(msgspec.Struct):
 
     orders: int
     p50_ms: float
-    p99_ms: float
     worst_ms: float
     memory_mib: int
 
@@ -56,8 +55,7 @@ async def observe(client: ExchangeClient, target: Target, during: Awaitable[obje
         await asyncio.sleep(PAUSE_S)
     await over
     taken.sort()
-    p50, p99 = (taken[len(taken) * percent // 100] for percent in (50, 99))
-    return Observation(len(taken), p50, p99, taken[-1], memory_mib(target.process_id))
+    return Observation(len(taken), taken[len(taken) // 2], taken[-1], memory_mib(target.process_id))
 
 
 @asynccontextmanager

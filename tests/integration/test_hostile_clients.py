@@ -1,6 +1,6 @@
 """A client trades while others try to harm the node: it gets all its answers, and the node goes on.
 
-``make hostile`` has each attack for longer, and shows what it costs the client.
+``make hostile`` has each attack for longer, and alone.
 """
 
 from __future__ import annotations
@@ -41,8 +41,7 @@ def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     async def scenario():
         async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
             await client.add_instrument("ACME", "0.01", "1")
-            # The node takes no new connections from the source of floods, and the other attacks need theirs.
-            target = Target(node.address, node.process.pid, orders=2000, source="127.0.0.2", order_entry=order_entry)
+            target = Target(node.address, node.process.pid, orders=2000, order_entry=order_entry)
             async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
                 return await observe(client, target, attack())
 
@@ -63,8 +62,7 @@ def test_idle_connections_take_no_file_from_the_node(start_node, matchengine_pro
             with ExitStack() as stack:
                 for number in range(1, 3 * FILES):
                     connection = stack.enter_context(socket.socket())
-                    connection.bind(("127.0.0.2", 0))
-                    connection.setblocking(False)  # the node takes no more of them after a while
+                    connection.setblocking(False)  # the backlog may be full
                     connection.connect_ex((host, int(port)))
                     if number % 16 == 0:
                         (report,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
@@ -115,9 +113,9 @@ def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(s
             await client.add_instrument("ACME", "0.01", "1")
             return await observe(client, Target(node.address, node.process.pid), flood())
 
-    # It looks every 20 ms, and the loopback interface brings up to 2 GiB a second.
+    # It polls every 50 ms, and the loopback interface brings up to 2 GiB a second.
     assert asyncio.run(scenario()).memory_mib < 120 + 100
-    assert "ended 1 connections that hold the most memory" in node.log.read_text()
+    assert "and the limit is 120 (--memory)" in node.log.read_text()
 
 
 def incomplete_calls(count, size):
@@ -147,12 +145,8 @@ def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, st
 
     async def fill(client, stack):
         for number in range(count):
-            try:
-                connection = stack.enter_context(socket.create_connection((host, port), 1, ("127.0.0.2", 0)))
-            except TimeoutError:
-                return  # the node holds this host back
+            connection = stack.enter_context(socket.create_connection((host, port), 60, ("127.0.0.2", 0)))
             with suppress(OSError):
-                connection.settimeout(60)
                 connection.sendall(data)
             if number % (count // 30) == 0:  # a node that is short of processor time must not fall far behind
                 await client.set_limits(2, max_orders=5)
@@ -164,7 +158,7 @@ def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, st
                 return await observe(client, Target(node.address, node.process.pid), fill(client, stack))
 
     assert asyncio.run(scenario()).memory_mib < 110 + 70
-    assert "connections that hold the most memory, one of them of " in node.log.read_text()
+    assert "and the limit is 110 (--memory)" in node.log.read_text()
 
 
 def memory(node):

@@ -137,7 +137,7 @@ def test_a_stranger_gets_no_connection(in_market):
 
 
 def test_connections_that_begin_no_handshake_count_and_end_with_the_port(in_market, monkeypatch):
-    monkeypatch.setattr(order_entry_port, "most_connections", lambda _: 1)
+    monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 1)
     monkeypatch.setattr(order_entry_port, "_REFUSED_CONNECTIONS", 1)
     silent = []
 

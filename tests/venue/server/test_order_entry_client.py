@@ -165,7 +165,7 @@ async def test_a_port_that_accepts_and_hangs_is_left_for_another_attempt(trading
 
 
 async def test_a_port_that_is_full_is_an_error_that_says_so(trading, monkeypatch):
-    monkeypatch.setattr(order_entry_port, "most_connections", lambda _: 0)
+    monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 0)
     with pytest.raises(NoLeaderError, match=r"no stream to the leader at .+: 0 connections are open"):
         async with trading(timeout_s=0.3):
             pass

@@ -490,7 +490,7 @@ async def test_a_client_that_keeps_an_ended_connection_loses_it(open_desk, monke
 
 
 async def test_there_is_a_limit_of_connections(open_desk, monkeypatch):
-    monkeypatch.setattr(order_entry_port, "most_connections", lambda _: 2)
+    monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 2)
     monkeypatch.setattr(order_entry_port, "_REFUSED_CONNECTIONS", 1)
     async with open_desk() as desk:
         traders = [await desk.connect() for _ in range(4)]

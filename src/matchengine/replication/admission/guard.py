@@ -7,7 +7,6 @@ would not do: gRPC does not show it the certificate.
 from __future__ import annotations
 
 import asyncio
-import gc
 import inspect
 from collections.abc import Awaitable, Callable
 from functools import lru_cache
@@ -35,12 +34,6 @@ _CALLER_KEY: Final = "matchengine-caller"
 
 #: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
 _REQUEST_S: Final = 10.0
-
-#: gRPC leaves a reference cycle behind for each call.  Left alone, some thousand of them start a collection that visits
-#: all new streams at once, while orders wait.  The objects of so many calls take about a millisecond.
-_CALLS_PER_COLLECTION: Final = 32
-#: Python counts these collections of generation 0, but begins none of generation 1 because of them.
-_CALLS_PER_OLDER_COLLECTION: Final = 1024 * _CALLS_PER_COLLECTION
 
 #: Where a handler has its method, by whether requests and responses are streams.
 _KINDS: Final = {
@@ -99,7 +92,6 @@ class Guard:
         self._identify = identify
         self._limits = limits
         self._calls = calls
-        self._served = 0
         self._services: set[str] = set()
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
@@ -114,7 +106,6 @@ class Guard:
         behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
 
         async def serve(requests: Any, context: CallContext) -> Any:
-            self._collect_garbage()
             found = None if self._identify is None else self._identify(context)
             call = _Call(context, found, requests if handler.request_streaming else None)
             if call.connection:
@@ -144,11 +135,6 @@ class Guard:
         if not handler.response_streaming:
             make = grpc.stream_unary_rpc_method_handler
         return make(served, handler.request_deserializer, handler.response_serializer)
-
-    def _collect_garbage(self) -> None:
-        self._served += 1
-        if not self._served % _CALLS_PER_COLLECTION and gc.isenabled():
-            gc.collect(0 if self._served % _CALLS_PER_OLDER_COLLECTION else 1)
 
     async def _read_request(self, call: _Call) -> None:
         """Read the request of a method that has one; ends the call if it does not come."""

@@ -18,8 +18,6 @@ from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.service import exchange_services, serve
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2 import DepthRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -94,22 +92,6 @@ def test_a_refused_call_leaves_nothing_of_the_node_to_the_garbage_collector(tmp_
         asyncio.run(run())
     finally:
         gc.enable()
-
-
-def test_the_garbage_that_grpc_leaves_of_calls_does_not_pile_up(tmp_path):
-    async def run():
-        async with running_node(tmp_path) as node, service_channel(node.config.address) as channel:
-            gc.collect()
-            for _ in range(100):
-                await ClusterStub(channel).Status(StatusRequest())
-            return sum(type(each).__name__ == "_HandlerCallDetails" for each in gc.get_objects())
-
-    thresholds = gc.get_threshold()
-    gc.set_threshold(10**9)
-    try:
-        assert asyncio.run(run()) < 50
-    finally:
-        gc.set_threshold(*thresholds)
 
 
 def test_what_belonged_to_removed_mechanisms_is_accepted_and_says_that_it_has_no_effect(tmp_path):
