@@ -21,7 +21,7 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, look
+from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
@@ -69,7 +69,7 @@ def status(
     known = parse_addresses(addresses)
     if watch:
         run(_watch(known, tls, json))
-    found = run(_look(known, tls))
+    found = run(_probe(known, tls))
     _show(found, json)
     return _verdict(found)
 
@@ -93,7 +93,7 @@ async def _watch(addresses: tuple[str, ...], tls: str, json: bool) -> NoReturn:
     known, at = 0, clock()
     try:
         while True:
-            found = await look(Admin(channels), addresses, 0, with_hashes=False)
+            found = await probe_cluster(Admin(channels), addresses, 0, with_hashes=False)
             committed, now = found.leader.commit_index if found.leader else 0, clock()
             console().clear()  # does nothing unless it is a terminal
             _show(found, json)
@@ -176,12 +176,12 @@ def _identity_lines(found: ClusterStatus) -> list[str]:
     return own + [f"{node.address} answers for {cluster_name(node.cluster_id or '')}" for node in found.strangers]
 
 
-async def _look(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
+async def _probe(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
     channels = Channels(tls)
     try:
         admin = Admin(channels)
         with waiting(addresses, admin):
-            found = await look(admin, addresses, _TIMEOUT_S)
+            found = await probe_cluster(admin, addresses, _TIMEOUT_S)
         if not any(node.answers for node in found.nodes):
             reasons = [reason for address in addresses if (reason := await channels.explain_silence(address))]
             if reasons:

@@ -278,7 +278,7 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Trace(self, request, context):
-        """Leader only: replicates an entry without effect, and tells when it got where.
+        """Leader only: replicates an entry without effect, and reports when it got where.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

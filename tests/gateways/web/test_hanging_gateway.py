@@ -58,7 +58,7 @@ def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
 def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(monkeypatch):
     looks = itertools.count()
 
-    async def look(*_arguments, **_options):
+    async def probe_cluster(*_arguments, **_options):
         next(looks)
         return ClusterStatus()
 
@@ -74,7 +74,7 @@ def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(m
             await asyncio.wait_for(watch._watching, 30)
         assert next(looks) == 2
 
-    monkeypatch.setattr(cluster_watch, "look", look)
+    monkeypatch.setattr(cluster_watch, "probe_cluster", probe_cluster)
     monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0)
     asyncio.run(use())
 
@@ -82,7 +82,7 @@ def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(m
 def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
     indexes, timeouts_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
 
-    async def look(_admin, _addresses, timeout_s, **_options):
+    async def probe_cluster(_admin, _addresses, timeout_s, **_options):
         timeouts_s.append(timeout_s)
         return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
 
@@ -92,6 +92,6 @@ def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkey
         for _ in range(6):
             await watch._ask(with_hashes=True)
 
-    monkeypatch.setattr(cluster_watch, "look", look)
+    monkeypatch.setattr(cluster_watch, "probe_cluster", probe_cluster)
     asyncio.run(use())
     assert timeouts_s == [1, 1, 1, 0, 0, 1]

@@ -11,7 +11,7 @@ from matchengine.replication.client.server_role import MemberRole
 def test_a_time_without_a_leader_is_not_counted_for_the_last_one(monkeypatch):
     seen = [None, ("a", 2), ("a", 2), None, None, ("b", 3), ("a", 2), None, ("b", 3), None, ("c", 1), ("c", 1)]
 
-    async def look(*_arguments, **_options):
+    async def probe_cluster(*_arguments, **_options):
         found, leader = ClusterStatus(), seen.pop(0)
         if leader:
             found.note([MemberStatus("a:1", leader[0], MemberRole.LEADER, leader[1])])
@@ -24,5 +24,5 @@ def test_a_time_without_a_leader_is_not_counted_for_the_last_one(monkeypatch):
             await watch._ask(with_hashes=False)
         return [each["id"] for each in watch._answer()["leaders"]]
 
-    monkeypatch.setattr(cluster_watch, "look", look)
+    monkeypatch.setattr(cluster_watch, "probe_cluster", probe_cluster)
     assert asyncio.run(use()) == ["a", "", "b", "", "b", "", "c"]

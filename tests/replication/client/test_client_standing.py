@@ -18,7 +18,7 @@ from matchengine.replication.client.member_status import (
     MemberStatus,
     MemberSuffrage,
     go_duration_ms,
-    look,
+    probe_cluster,
 )
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
@@ -73,7 +73,7 @@ def ours(applied, digest, role="follower", **more):
 
 
 def see(admin, *addresses):
-    return asyncio.run(look(admin, addresses, 5))
+    return asyncio.run(probe_cluster(admin, addresses, 5))
 
 
 def test_hashes_are_compared_at_a_common_index_only():
@@ -244,7 +244,7 @@ def shown(monkeypatch, found, *arguments):
         assert addresses == ("a:1", "b:1")
         return found
 
-    monkeypatch.setattr(cluster, "_look", looked)
+    monkeypatch.setattr(cluster, "_probe", looked)
     return main(["cluster", "status", "--target", "multi:///a:1,b:1", *arguments])
 
 
@@ -322,7 +322,7 @@ def test_watch_shows_the_status_again_without_hashes(monkeypatch, capsys):
         found.nodes[0] = msgspec.structs.replace(found.nodes[0], commit_index=1000 * len(looks))
         return found
 
-    monkeypatch.setattr(cluster, "look", looked)
+    monkeypatch.setattr(cluster, "probe_cluster", looked)
     monkeypatch.setattr(cluster, "_REFRESH_S", 0)
     with pytest.raises(SystemExit, match="130"):
         main(["cluster", "status", "--watch", "--addresses", "a:1"])
@@ -434,7 +434,7 @@ NOT_LEADER = failure_metadata(FailureReason.NOT_LEADER)
     ("answer", "code", "words"),
     [
         ((grpc.StatusCode.FAILED_PRECONDITION, "no:\n  nodeB did not answer"), 1, "no:\n  nodeB did not answer"),
-        (None, 1, "runs a program that has no feature levels; upgrade that node first"),
+        (None, 1, "runs a version that has no feature levels; upgrade that node first"),
         ((grpc.StatusCode.UNKNOWN, "leadership lost"), 3, "may still be raised: leadership lost"),
         ((grpc.StatusCode.UNAVAILABLE, "node is not the leader", NOT_LEADER), 3, "node is not the leader"),
         ((grpc.StatusCode.UNAVAILABLE, "failed to connect to all addresses"), 3, "does not answer"),

@@ -14,7 +14,7 @@ from matchengine.replication.ingress.order_connection import (
     MAX_FAREWELL_S,
     MAX_IDLE_S,
     MAX_STUCK_S,
-    ConnectionWatch,
+    ConnectionWatchdog,
     OrderConnection,
 )
 from matchengine.replication.ingress.order_frames import (
@@ -462,28 +462,28 @@ def test_a_position_after_the_end_is_refused(bench):
 
 def test_a_connection_without_a_session_is_told_and_ended():
     bench = Bench()
-    watch = ConnectionWatch(bench.connection, 100.0)
-    assert watch.look(100 + MAX_IDLE_S - 1, 0, has_open_session=False) == ""
+    watchdog = ConnectionWatchdog(bench.connection, 100.0)
+    assert watchdog.check(100 + MAX_IDLE_S - 1, 0, has_open_session=False) == ""
     assert bench.read() == []
-    assert watch.look(100 + MAX_IDLE_S, 0, has_open_session=False) == ""
+    assert watchdog.check(100 + MAX_IDLE_S, 0, has_open_session=False) == ""
     assert [error.text for error in bench.read()] == ["no session was open for 10 s"]
     ended = 100 + MAX_IDLE_S + 1
-    assert watch.look(ended, 0, has_open_session=False) == ""
-    assert watch.look(ended + MAX_FAREWELL_S, 0, has_open_session=False).startswith("its client has not closed it")
+    assert watchdog.check(ended, 0, has_open_session=False) == ""
+    assert watchdog.check(ended + MAX_FAREWELL_S, 0, has_open_session=False).startswith("its client has not closed it")
 
 
 def test_a_connection_may_be_silent_as_long_as_its_session_is_open(bench):
-    watch = ConnectionWatch(bench.connection, 0.0)
+    watchdog = ConnectionWatchdog(bench.connection, 0.0)
     for now in range(0, 10_000, 7):
-        assert watch.look(now, 0, has_open_session=True) == ""
-    assert watch.look(now + MAX_IDLE_S, 0, has_open_session=False) == ""
+        assert watchdog.check(now, 0, has_open_session=True) == ""
+    assert watchdog.check(now + MAX_IDLE_S, 0, has_open_session=False) == ""
     assert bench.is_finished
 
 
 def test_a_client_that_does_not_read_is_dropped_and_a_slow_one_is_not(bench):
-    watch = ConnectionWatch(bench.connection, 0.0)
+    watchdog = ConnectionWatchdog(bench.connection, 0.0)
     for now in range(100):
-        assert watch.look(now, 1000 - now, has_open_session=True) == ""
-    assert watch.look(99 + MAX_STUCK_S - 1, 901, has_open_session=True) == ""
-    said = watch.look(99 + MAX_STUCK_S, 901, has_open_session=True)
+        assert watchdog.check(now, 1000 - now, has_open_session=True) == ""
+    assert watchdog.check(99 + MAX_STUCK_S - 1, 901, has_open_session=True) == ""
+    said = watchdog.check(99 + MAX_STUCK_S, 901, has_open_session=True)
     assert said == "its client has read nothing for 10 s, and 901 bytes wait for it"

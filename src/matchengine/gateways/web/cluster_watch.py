@@ -20,7 +20,7 @@ from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.cluster_check import learn_cluster
 from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, look
+from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
@@ -101,7 +101,7 @@ class ClusterWatch:
     async def _ask(self, *, with_hashes: bool) -> None:
         timeout_s = _TIMEOUT_S if with_hashes and not self._is_busy else 0.0
         before = self._found.leader
-        self._found = await look(self._admin, self._addresses, timeout_s, with_hashes=with_hashes)
+        self._found = await probe_cluster(self._admin, self._addresses, timeout_s, with_hashes=with_hashes)
         if with_hashes:
             self._hashed, self._hashed_s = self._found, time.monotonic()
         leader = self._found.leader

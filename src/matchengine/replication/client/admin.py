@@ -43,7 +43,7 @@ class Admin:
 
     def __init__(self, channels: Channels) -> None:
         self._channels = channels
-        #: Whether any node has told its status.
+        #: Whether any node has reported its status.
         self.has_answered = False
 
     async def status(self, address: str, *, state_hash: bool = False, timeout_s: float = ATTEMPT_S) -> StatusResponse:
@@ -235,7 +235,7 @@ def _upgrade_error(leader: str, error: grpc.aio.AioRpcError) -> MatchEngineError
     text = failure_text(leader, error)
     if error.code() is grpc.StatusCode.UNIMPLEMENTED:
         return RefusedError(
-            f"the leader at {leader} runs a program that has no feature levels; upgrade that node first"
+            f"the leader at {leader} runs a version that has no feature levels; upgrade that node first"
         )
     if error.code() in _REFUSALS:
         return RefusedError(text)

@@ -43,9 +43,9 @@ class MemberStatus(msgspec.Struct, frozen=True):
     ``fsync_us`` and ``resident_bytes`` are 0 if the node does not report them.  ``last_contact_ms`` is the time since
     the last message from a leader, None without any.
     ``suffrage`` is that of the leader's configuration, ``lag`` the number of committed entries that the node has not
-    applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest of its program;
-    they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or empty.
-    ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
+    applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest that its
+    version can execute; they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or
+    empty.  ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
     ``clock_offset_ms`` is how far its clock is ahead of the cluster's time, None if it does not say.  Its certificate
     and the authority end at ``certificate_ends_at`` and ``authority_ends_at``, in seconds since the epoch, or 0.
     """
@@ -174,7 +174,9 @@ def _suffrage(server: GetConfigurationResponse.Server) -> MemberSuffrage:
     return MemberSuffrage.VOTER if server.suffrage == GetConfigurationResponse.Server.VOTER else MemberSuffrage.NONVOTER
 
 
-async def look(admin: Admin, addresses: Sequence[str], timeout_s: float, *, with_hashes: bool = True) -> ClusterStatus:
+async def probe_cluster(
+    admin: Admin, addresses: Sequence[str], timeout_s: float, *, with_hashes: bool = True
+) -> ClusterStatus:
     """Ask the named nodes and all other members for their status.
 
     Repeats this for about ``timeout_s``, until all hashes are known for a common index.  Without ``with_hashes`` it

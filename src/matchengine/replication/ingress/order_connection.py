@@ -73,7 +73,7 @@ class OrderEntry(Protocol):
         ...
 
     def describe(self, error: Exception) -> ErrorFrame:
-        """What the client is told about ``error``."""
+        """What the client receives for ``error``."""
         ...
 
 
@@ -101,7 +101,7 @@ class Link(Protocol):
         ...
 
     def crash(self, error: Exception) -> None:
-        """Log a fault of this program, and drop the connection."""
+        """Log an internal error, and drop the connection."""
         ...
 
 
@@ -262,7 +262,7 @@ class OrderConnection:
         self.memory.release(size)
 
     def crash(self, error: Exception) -> None:
-        """End the connection because of a fault of this program."""
+        """End the connection because of an internal error."""
         self.lost()
         self._link.crash(error)
 
@@ -350,7 +350,7 @@ def _reports(orders: Orders, reply: SessionAnswer, size: int) -> Iterator[Report
         yield ReportsFrame(orders.sequence, reply.status, reply.value, reply.place, position, more, data)
 
 
-# --- connection watch ----------------------------------------------------------------------
+# --- connection watchdog -------------------------------------------------------------------
 
 #: Time without an open session, in seconds.
 MAX_IDLE_S: Final = 10.0
@@ -360,8 +360,8 @@ MAX_STUCK_S: Final = 10.0
 MAX_FAREWELL_S: Final = 2.0
 
 
-class ConnectionWatch:
-    """Looks at one connection again and again; it was made at ``now_s``, by a clock that is never set."""
+class ConnectionWatchdog:
+    """Checks one connection periodically; it was made at ``now_s``, by a clock that is never set."""
 
     def __init__(self, connection: OrderConnection, now_s: float) -> None:
         self._connection = connection
@@ -370,7 +370,7 @@ class ConnectionWatch:
         self._used_at_s = now_s
         self._ended_at_s: float | None = None
 
-    def look(self, now_s: float, unsent_bytes: int, *, has_open_session: bool) -> str:
+    def check(self, now_s: float, unsent_bytes: int, *, has_open_session: bool) -> str:
         """Why the connection must be dropped at once, or ``""``; ``unsent_bytes`` wait for the client to read."""
         if not unsent_bytes or unsent_bytes != self._unsent_bytes:
             self._unsent_bytes, self._read_at_s = unsent_bytes, now_s

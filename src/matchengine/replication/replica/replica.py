@@ -233,12 +233,12 @@ class Replica:
         else:
             self._applier.take_snapshot(done)
 
-    def examine(self, look: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
         if self._stopped is not None:
             done(Failure(StoppedError(str(self._stopped))))
         else:
-            self._applier.examine(look, done)
+            self._applier.examine(query, done)
 
     def status(self) -> Status:
         """The status of the core, with the applied index of the state machine."""

@@ -1,4 +1,4 @@
-"""The network of a node, with two gRPC channels to each peer: for large requests and for urgent ones."""
+"""Sends requests and snapshots to peers, over two gRPC channels to each: for large requests and for urgent ones."""
 
 from __future__ import annotations
 
@@ -292,7 +292,6 @@ def _is_too_old(request: Request, error: BaseException) -> bool:
 
 
 # --- outbound snapshot ---------------------------------------------------------------------
-# Sending a snapshot to a peer.
 
 #: The size of a snapshot and its bytes, in chunks of any length; may block.
 OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]

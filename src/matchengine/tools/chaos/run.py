@@ -16,7 +16,7 @@ import msgspec
 from matchengine.cluster.directories import work_directory
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import ExecType
-from matchengine.replication.client.member_status import look as look_at
+from matchengine.replication.client.member_status import probe_cluster
 from matchengine.testing.linearizability import Verdict
 from matchengine.tools.chaos.balance import balance
 from matchengine.tools.chaos.call_history import (
@@ -252,7 +252,7 @@ class _Run:
         self._say("reading every book")
         open_orders = await self._final_reads()
         next_order_id, next_trade_id = await self._probe()
-        standing = await look_at(self._cluster.admin, self._cluster_addresses(), self._options.recovery_s)
+        standing = await probe_cluster(self._cluster.admin, self._cluster_addresses(), self._options.recovery_s)
         agree = standing.is_settled and not standing.differing_index
         return _EndState(recovery_s, open_orders, next_order_id, next_trade_id, agree)
 

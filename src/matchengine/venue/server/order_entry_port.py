@@ -17,7 +17,7 @@ from matchengine.replication.auth.contexts import expiry_in, identity_in, server
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.handshakes import Handshakes, host_of_peer
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.ingress.order_connection import ConnectionWatch, OrderConnection
+from matchengine.replication.ingress.order_connection import ConnectionWatchdog, OrderConnection
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.server.batches import OrderRate
@@ -137,7 +137,7 @@ class _Client(asyncio.Protocol):
         self.connection = OrderConnection(port.order_entry, self)
         self.host = ""
         self.expiry: CertificateExpiry | None = None
-        self._watch = ConnectionWatch(self.connection, self._loop.time())
+        self._watchdog = ConnectionWatchdog(self.connection, self._loop.time())
 
     # --- asyncio ---------------------------------------------------------------------------
 
@@ -215,7 +215,7 @@ class _Client(asyncio.Protocol):
         """Drop the connection if its time is up, with a line in the log."""
         session_id, entry = self.connection.session_id, self._port.order_entry
         unsent = self._transport.get_write_buffer_size()
-        reason = self._watch.look(now_s, unsent, has_open_session=entry.has_open(session_id))
+        reason = self._watchdog.check(now_s, unsent, has_open_session=entry.has_open(session_id))
         if reason:
             text = "order entry: %(client)r at %(address)s was dropped: %(reason)s"
             place = self._transport.get_extra_info("peername")
