@@ -1,51 +1,96 @@
-"""A temporary cluster of three node processes with one instrument."""
+"""What all parts share: the sizes of a run, and a temporary cluster."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager, chdir
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
+from benchmarks.flow import SYMBOL, Flow
+from benchmarks.pages import Figures
 from matchengine.cluster.directories import work_directory
-from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.replication.auth.authority import found_authority
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.v1.exchange_pb2 import SubmitResponse
+from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
 from matchengine.venue.client.exchange import ExchangeClient
 
-SYMBOL = "BENCH"
+ROOT = Path(__file__).resolve().parents[1]
+GO_PROGRAMS = ROOT / "build" / "engine"
+Rows = AsyncIterator[tuple[str, Figures]]
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The flow of a run, and the size of each measurement."""
+
+    flow: Flow
+    seconds: float = 2.0
+    kills: int = 2
+    resting_orders: int = 1_000_000
+
+    @property
+    def warm_up_s(self) -> float:
+        return self.seconds / 5
+
+
+def has_go_programs() -> bool:
+    """Whether ``make engine`` has built them."""
+    return (GO_PROGRAMS / "matchengine-hashicorp").exists()
 
 
 @asynccontextmanager
 async def running_cluster(
-    size: int = 3, *, order_entry: bool = False, certificates: Path | None = None, checkout: Path | None = None
-) -> AsyncIterator[LocalCluster]:
-    """Started nodes, of this version or of another ``checkout``; everything is gone afterwards."""
+    backend: ClusterEngine = ClusterEngine.MATCHENGINE, *, tls: bool = False, order_entry: bool = False
+) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
+    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards."""
     with work_directory(None) as directory:
-        cluster = LocalCluster(size, directory, order_entry=order_entry, certificates=certificates)
+        certificates = _certify(directory / "certificates") if tls else None
+        cluster = LocalCluster(3, directory, backend, "fast", order_entry=order_entry, certificates=certificates)
         try:
-            # Nodes look for the package in their working directory first, then in this checkout, then in PYTHONPATH.
-            with chdir(Path.cwd() if checkout is None else checkout / "src"):
-                await cluster.start()
+            await cluster.start()
             async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
-                await client.add_instrument(SYMBOL, "0.01", "1")
-            yield cluster
+                await client.add_instrument(SYMBOL, "1", "1")
+                yield cluster, client
         finally:
             await cluster.stop()
 
 
-def cpu_s(pids: Iterable[int]) -> float:
-    """CPU time that running processes have used so far."""
-    return sum(map(_process_time_s, pids))
+def _certify(directory: Path) -> Path:
+    authority = found_authority(directory, 365)
+    for number in (1, 2, 3):
+        authority.issue(Identity(AccessRole.NODE, f"node{number}"), (), 365)
+    authority.issue(Identity(AccessRole.ADMIN, "operator"), (), 365)
+    return directory
 
 
-def _process_time_s(pid: int) -> float:
-    """By Linux's clock of that process, which counts nanoseconds; 0 if it has ended."""
-    try:
-        return time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
-    except OSError:
-        return 0.0
+async def submit_all(client: ExchangeClient, batches: Iterable[bytes]) -> None:
+    """Keep the client's window full, and wait for the last answer."""
+    answers = deque()
+    for batch in batches:
+        answers.append(await client.submit(batch))
+        while answers and answers[0].done():
+            _check(answers.popleft().result())
+    for answer in answers:
+        _check(await answer)
 
 
-def percentile(values: list[float], fraction: float) -> float:
-    """The value that ``fraction`` of ``values`` do not exceed."""
-    ordered = sorted(values)
-    return ordered[min(len(ordered) - 1, int(fraction * len(ordered)))]
+def _check(answer: SubmitResponse) -> None:
+    if answer.status != SESSION_STATUS_OK:
+        raise RuntimeError(f"a batch was answered with the status {answer.status}")
+
+
+async def set_up(cluster: LocalCluster, step: Callable[[ExchangeClient, int], Awaitable], numbers: range) -> None:
+    """Take a step for each number.  Several clients share them, because each sends one such command at a time."""
+    remaining = iter(numbers)
+
+    async def work() -> None:
+        async with ExchangeClient(cluster.addresses) as client:
+            for number in remaining:
+                await step(client, number)
+
+    await asyncio.gather(*(work() for _ in range(16)))

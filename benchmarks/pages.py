@@ -1,0 +1,70 @@
+"""Samples as Markdown tables, and their places in the documents."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from pathlib import Path
+from statistics import median
+
+#: The figures of one measurement by column; none for a row that needs Go where that is missing.
+Figures = dict[str, float]
+Samples = dict[str, list[Figures]]
+
+#: What the README states: its words, and the part, row and column of the figure.
+HEADLINES = {
+    "batches of orders and cancels, one account without rules": ("batches", "one account", "messages/s"),
+    "the same for 1,000 accounts with limits, positions and fees": ("batches", "a venue", "messages/s"),
+    "a single order": ("single", "1 caller", "ms, median"),
+    "100 FIX sessions through one gateway": ("fix", "100 sessions, 32 orders in flight each", "orders/s"),
+    "from the kill of the leader to the next acknowledged order": ("failover", "native backend", "ms"),
+}
+
+
+def rounded(figure: float) -> str:
+    """With three digits, or two below 10: runs differ by more than that."""
+    decimals = (2 if figure >= 10 else 1) - math.floor(math.log10(figure)) if figure else 0
+    return f"{round(figure, decimals):,.{max(decimals, 0)}f}"
+
+
+def table(samples: Samples) -> str:
+    """The median of each figure.  The first column also has the lowest and the highest sample."""
+    columns = list(dict.fromkeys(column for row in samples.values() for column in row[0])) or ["result"]
+    lines = [["", *columns], ["---"] * (1 + len(columns))]
+    for name, row in samples.items():
+        if row[0]:
+            cells = [rounded(median(figures[column] for figures in row)) for column in columns]
+            first = [figures[columns[0]] for figures in row]
+            cells[0] += f" ({rounded(min(first))} to {rounded(max(first))})" if len(row) > 1 else ""
+        else:
+            cells = ["not run: needs Go", *[""] * (len(columns) - 1)]
+        lines.append([name, *cells])
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def headlines(samples: dict[str, Samples]) -> str:
+    """The table of the README."""
+    lines = [f"| three nodes and their clients on {len(os.sched_getaffinity(0))} cores | median |", "| --- | --- |"]
+    for words, (part, row, column) in HEADLINES.items():
+        figure = median(figures[column] for figures in samples[part][row])
+        lines.append(f"| {words} | {rounded(figure)} {column.removesuffix(', median')} |")
+    return "\n".join(lines)
+
+
+def filled(text: str, blocks: dict[str, str]) -> str:
+    """A page with each block between the markers of its name."""
+    for name, block in blocks.items():
+        marker = f"<!-- make bench: {name} -->"
+        place = re.search(f"{marker}(.*?)<!-- end -->", text, re.DOTALL)
+        if place is None:
+            raise LookupError(f"a page has no {marker} with its <!-- end -->")
+        text = f"{text[: place.start(1)]}\n\n{block}\n\n{text[place.end(1) :]}"
+    return text
+
+
+def rewrite(pages: dict[Path, dict[str, str]]) -> None:
+    """Write the blocks into their pages, or nothing if one has no place."""
+    texts = {page: filled(page.read_text(), blocks) for page, blocks in pages.items()}
+    for page, text in texts.items():
+        page.write_text(text)

@@ -1,0 +1,79 @@
+"""Callers that each wait for the answer to one order before they send the next."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from functools import partial
+from itertools import count
+
+from benchmarks.cluster import Plan, Rows, has_go_programs, running_cluster
+from benchmarks.flow import SYMBOL, single_order
+from benchmarks.pages import Figures
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.exchange.codec import unpack_answer
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+
+#: Sends an order for one lot at 100 with this id, a buy if it is odd, and returns when it is accepted.
+Caller = Callable[[int], Awaitable[None]]
+_ids = count(1)
+
+
+async def closed_loop(plan: Plan, callers: list[Caller]) -> Figures:
+    """The rate and the latency of the orders that are answered after the warm-up."""
+    begin = time.perf_counter() + plan.warm_up_s
+    took_ms: list[float] = []
+
+    async def call(send: Caller) -> None:
+        now = time.perf_counter()
+        while now < begin + plan.seconds:
+            sent = now
+            await send(next(_ids))
+            if (now := time.perf_counter()) >= begin:
+                took_ms.append(1000 * (now - sent))
+
+    await asyncio.gather(*map(call, callers))
+    rate = len(took_ms) / (time.perf_counter() - begin)
+    took_ms.sort()
+    return {"orders/s": rate, "ms, median": took_ms[len(took_ms) // 2], "ms, p99": took_ms[len(took_ms) * 99 // 100]}
+
+
+async def order(client: ExchangeClient, number: int) -> None:
+    """See :data:`Caller`."""
+    report, *_ = await client.new_order(SYMBOL, BUY if number % 2 else SELL, "1", "100", cl_ord_id=number)
+    if report.exec_type != "0":
+        raise RuntimeError(f"order {number} was rejected: {report.reason}")
+
+
+async def _packed_order(client: ExchangeClient, number: int) -> None:
+    answer = await (await client.submit(single_order(client.account, number)))
+    if (report := next(unpack_answer(answer.packed))).reason:
+        raise RuntimeError(f"order {number} was rejected: {report}")
+
+
+async def clients(plan: Plan) -> Rows:
+    """Through ``ExchangeClient``."""
+    async with running_cluster(order_entry=True) as (cluster, client):
+        yield "1 caller", await closed_loop(plan, [partial(order, client)])
+        yield "256 callers that share a client", await closed_loop(plan, [partial(order, client)] * 256)
+        yield "64 clients, gRPC", await _own_clients(plan, cluster, order_entry=False)
+        yield "64 clients, binary order entry", await _own_clients(plan, cluster, order_entry=True)
+    yield "1 caller, with TLS", await _alone(plan, tls=True)
+    yield (
+        "1 caller, HashiCorp backend",
+        await _alone(plan, backend=ClusterEngine.HASHICORP) if has_go_programs() else {},
+    )
+
+
+async def _alone(plan: Plan, **options) -> Figures:
+    async with running_cluster(**options) as (_, client):
+        return await closed_loop(plan, [partial(order, client)])
+
+
+async def _own_clients(plan: Plan, cluster: LocalCluster, *, order_entry: bool) -> Figures:
+    async with AsyncExitStack() as stack:
+        own = [ExchangeClient(cluster.addresses, account=1 + number, order_entry=order_entry) for number in range(64)]
+        await asyncio.gather(*map(stack.enter_async_context, own))
+        return await closed_loop(plan, [partial(_packed_order, client) for client in own])

@@ -1,0 +1,65 @@
+"""``make bench`` measures what its page says, and writes the pages whole or not at all."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+from benchmarks import __main__ as bench
+from benchmarks import flow, pages
+from tests.docs.page_blocks import ROOT
+
+from matchengine.exchange.types import Reason
+
+
+def test_a_venue_makes_the_trades_of_one_account_and_books_them():
+    generated = flow.generated_flow(5_000)
+    alone = flow.engine_after(generated.of_one_account)
+    venue = flow.engine_after([*flow.venue_settings(), *generated.of_a_venue])
+    assert venue.totals()[2] == pytest.approx(alone.totals()[2], rel=0.2)
+    assert set(venue.reasons()) == set(alone.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER}
+    positions = [venue.position(account, 1) for account in range(1, flow.ACCOUNTS + 1)]
+    assert sum(position.fees > 0 for position in positions) > flow.ACCOUNTS / 2
+    assert venue.depth(1, 1) == alone.depth(1, 1) == ([], [])
+
+
+def test_a_table_has_medians_and_says_what_was_not_run():
+    rounds = [{"orders/s": 1_234_567, "ms": 2.04}, {"orders/s": 999, "ms": 0.5}, {"orders/s": 45_678, "ms": 31.0}]
+    assert pages.table({"ours": rounds, "theirs": [{}]}).splitlines() == [
+        "|  | orders/s | ms |",
+        "| --- | --- | --- |",
+        "| ours | 45,700 (999 to 1,230,000) | 2.0 |",
+        "| theirs | not run: needs Go |  |",
+    ]
+
+
+def test_pages_are_written_together_or_not_at_all(tmp_path):
+    page, other = tmp_path / "page.md", tmp_path / "other.md"
+    old = "before\n<!-- make bench: fix -->\nold\n<!-- end -->\nafter\n"
+    page.write_text(old)
+    other.write_text("no markers")
+    with pytest.raises(LookupError, match="headlines"):
+        pages.rewrite({page: {"fix": "new"}, other: {"headlines": "new"}})
+    assert page.read_text() == old
+    pages.rewrite({page: {"fix": "new"}})
+    assert page.read_text() == old.replace("old", "\nnew\n")
+
+
+def test_the_page_has_a_place_for_each_part_and_the_readme_has_its_figures():
+    page, readme = (ROOT / "docs/performance.md").read_text(), (ROOT / "README.md").read_text()
+    blocks = dict(re.findall(r"<!-- make bench: (\w+) -->(.*?)<!-- end -->", page, re.DOTALL))
+    assert list(blocks) == ["conditions", *bench.PARTS]
+    for words, (part, row, _) in pages.HEADLINES.items():
+        figure = re.search(rf"\| {words} \| ([\d,.]+) ", readme)[1]
+        assert f" {figure} " in re.search(rf"\| {row} \|.*", blocks[part])[0]
+
+
+@pytest.mark.long
+@pytest.mark.integration
+@pytest.mark.timeout(400)
+def test_every_part_runs():
+    command = [sys.executable, "-m", "benchmarks", "--quick"]
+    printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+    assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == [*bench.PARTS]
+    for _, row, _ in pages.HEADLINES.values():
+        assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
