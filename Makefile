@@ -42,7 +42,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus web-clients notebook-packages notebook screenshot bench wheel lowest install clean
+.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx web-clients notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -124,7 +124,7 @@ chaos: $(COMPILED) ## Run real processes under faults for CHAOS_MINUTES, then as
 	$(BIN)/matchengine chaos --minutes $(CHAOS_MINUTES)
 	$(BIN)/matchengine chaos --minutes $(CHAOS_MINUTES) --faults network,clients
 
-hostile: $(COMPILED) ## Attack a node in every way, and show what a client that trades beside it notices
+hostile: $(COMPILED) ## Attack a node in every way, and check that it holds
 	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py
 
 interop: $(COMPILED) ## Test clusters with old versions of HashiCorp Raft, ROUNDS times; VERSIONS="1.1.2 1.5.0" runs some
@@ -170,6 +170,11 @@ prometheus: ## Unpack Debian's Prometheus into build/prometheus, with which the 
 	@command -v apt-get >/dev/null || { echo "make: install Prometheus, so that promtool is in PATH" >&2; exit 1; }
 	rm -rf build/prometheus && mkdir -p build/prometheus
 	cd build/prometheus && apt-get download -qq -o APT::Sandbox::User=root prometheus && dpkg -x prometheus_*.deb . && rm prometheus_*.deb
+
+nginx: ## Unpack Debian's nginx into build/nginx, with which the tests try ops/nginx.conf
+	rm -rf build/nginx && mkdir -p build/nginx
+	cd build/nginx && apt-get download -qq -o APT::Sandbox::User=root nginx libnginx-mod-stream
+	cd build/nginx && for package in *.deb; do dpkg -x $$package . && rm $$package || exit 1; done
 
 web-clients: $(STAMP) ## Install the packages with which the tests use the web gateway as its users do
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group web-clients
