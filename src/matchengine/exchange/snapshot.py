@@ -17,16 +17,16 @@
     client ids = see :mod:`matchengine.exchange.client_ids`
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
-    unseen     = i64 turns so far | block* of unseen orders: by instrument, side, reference, offset, limit and turn
+    unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
     block      = u16 orders | u16 terms | order* | terms*
     order      = u64 order id | u64 cl_ord_id | u32 account | i64 key | i64 leaves | i64 cum
-    terms      = i64 display | i64 hidden | i64 limit | i32 self-trade prevention | i64 partner's order id
+    terms      = i64 display | i64 hidden | i64 limit | i32 self-trade prevention | i64 OCO leg's order id
     limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
     positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 5)*
     timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
     endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
-    an unseen order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
+    a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention
     trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the first to be moved first
 
@@ -35,7 +35,7 @@ whose ``cum`` is below 0 has terms, and has executed -1 - ``cum``.  If a waiting
 collected (from level 4 on), its key is that of the first stop price to be reached, and ``hidden`` is its own one.
 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
-endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and partners, format
+endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
 3 has neither ``steps`` nor ``unseen``, and format 4 has no ``sessions``.
 
 The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time and statistics, it does not
@@ -59,7 +59,7 @@ from matchengine.util.chunk_reader import ChunkReader
 
 #: order id, cl_ord_id, account, key (the negated price of a buy, the price of a sell), leaves, cum.
 OrderRecord: TypeAlias = tuple[int, int, int, int, int, int]
-#: display, hidden, limit, self-trade prevention, partner; all are 0 for most orders.
+#: display, hidden, limit, self-trade prevention, OCO leg; all are 0 for most orders.
 TermsRecord: TypeAlias = tuple[int, int, int, int, int]
 NO_TERMS: Final[TermsRecord] = (0, 0, 0, 0, 0)
 
@@ -75,9 +75,9 @@ _COUNTERS: Final = Struct("<QQI")
 _COUNT: Final = Struct("<I")
 _COUNTS: Final = Struct("<HH")
 _BOOK: Final = Struct("<qq")
-#: Without the partner, and the partner.
+#: Without the OCO leg, and the OCO leg.
 _TERMS: Final = Struct("<qqqi")
-_PARTNER: Final = Struct("<q")
+_OCO_LEG: Final = Struct("<q")
 _ENDING: Final = Struct("<Qq")
 _TRAIL: Final = Struct("<Qqq")
 _TURN: Final = Struct("<q")
@@ -166,7 +166,7 @@ def encode_orders(orders: Iterable[tuple[OrderRecord, TermsRecord]], level: int)
             ORDER.pack(*order) if terms == NO_TERMS else ORDER.pack(*order[:5], -1 - order[5]) for order, terms in block
         ]
         terms = [
-            _TERMS.pack(*terms[:4]) + (_PARTNER.pack(terms[4]) if level > 1 else b"")
+            _TERMS.pack(*terms[:4]) + (_OCO_LEG.pack(terms[4]) if level > 1 else b"")
             for _, terms in block
             if terms != NO_TERMS
         ]
@@ -194,12 +194,12 @@ def encode_trails(trails: Iterable[tuple[int, int, int]]) -> Iterator[bytes]:
 
 
 def encode_turn(last_turn: int) -> bytes:
-    """What precedes the blocks of unseen orders."""
+    """What precedes the blocks of hidden orders."""
     return _TURN.pack(last_turn)
 
 
 def encode_unseen(orders: Iterable[tuple[int, ...]]) -> Iterator[bytes]:
-    """The blocks of unseen orders, as :data:`UNSEEN`."""
+    """The blocks of hidden orders, as :data:`UNSEEN`."""
     orders = iter(orders)
     size = _ORDERS_PER_BLOCK
     while size == _ORDERS_PER_BLOCK:
@@ -315,14 +315,14 @@ class ExchangeSnapshotReader:
         return self._reader.take(count * STEP.size)
 
     def turn(self) -> int:
-        """How many turns unseen orders have had; comes after :meth:`steps`."""
+        """How many turns hidden orders have had; comes after :meth:`steps`."""
         (last_turn,) = _TURN.unpack(self._reader.take(_TURN.size))
         if last_turn < 0:
-            raise ValueError(f"snapshot: unseen orders cannot have had {last_turn} turns")
+            raise ValueError(f"snapshot: hidden orders cannot have had {last_turn} turns")
         return int(last_turn)
 
     def unseen(self) -> Iterator[bytes]:
-        """The records of every block of unseen orders; comes after :meth:`turn`, and must be exhausted."""
+        """The records of every block of hidden orders; comes after :meth:`turn`, and must be exhausted."""
         for count, _ in self._counts():
             yield self._reader.take(count * UNSEEN.size)
 
@@ -331,7 +331,7 @@ class ExchangeSnapshotReader:
 
         From level 1 on it comes a second time, for the stop orders that wait.
         """
-        size = _TERMS.size + (_PARTNER.size if self.level > 1 else 0)
+        size = _TERMS.size + (_OCO_LEG.size if self.level > 1 else 0)
         for number in range(1, self._instruments + 1):
             for count, terms in self._counts():
                 yield number, self._reader.take(count * ORDER.size), self._reader.take(terms * size)

@@ -26,7 +26,7 @@ MARKET = (
     Planted("a batch is refused by its first account", "", "granted accounts",
             edited(Grants._screened_records, {
                 "not self.covers(trader, account, account)}":
-                "not self.covers(trader, account, account)} & {int.from_bytes(orders[8:12], 'little')}"}),
+                "not self.covers(trader, account, account)} & {int.from_bytes(batch[start + 8 :][:4], 'little')}"}),
             (F.KILL,), habits=trading),
     # --- instruments ---
     Planted("an instrument is delisted with its orders", "", "listed instruments",
@@ -35,7 +35,7 @@ MARKET = (
             edited(ratios, {"Unit.LOTS: lot": "Unit.LOTS: (1, 1)"}), (F.KILL,), habits=trading, seed=9),
     Planted("the sequence begins anew when a symbol is listed again", "", "feeds",
             replaced(MatchingEngine, "_continue_sequence", nothing), (F.KILL,), habits=trading, seed=9),
-    Planted("followers leave a delisted instrument before its end", "", "feeds",
+    Planted("subscribers leave a delisted instrument before its end", "", "feeds",
             edited(has_ended, {" and sequence >= engine.book_sequence(instrument)": ""}),
             (F.KILL,), habits=trading, seed=18),
 )  # fmt: skip

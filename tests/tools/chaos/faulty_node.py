@@ -30,9 +30,9 @@ def _execute_every_time(self: SessionMachine, entry: Entry, command: SessionComm
     return encode_answer(SessionStatus.OK, entry.index, result, place)
 
 
-def _last_longer(order: NewOrder, engine: MatchingEngine, level: int, invalid: int) -> tuple[bytes, int]:
+def _last_longer(order: NewOrder, engine: MatchingEngine, level: int, invalid: int):
     order.expire_time += AN_HOUR if order.expire_time else 0
-    return _TERMS(order, engine, level, invalid)
+    return _ATTRIBUTES(order, engine, level, invalid)
 
 
 def _commit_nothing_after_a_restart() -> None:
@@ -54,13 +54,13 @@ def _count(majority: Callable[[Sequence[int]], int]) -> None:
 
 AN_HOUR = 3600 * 10**9
 _BEGIN = ReportSource.begin
-_TERMS = translation._terms
+_ATTRIBUTES = translation._attributes
 BUGS = {
     "reads without a read index": lambda: setattr(RaftNode, "read_index", _read_what_is_here),
     "retries are executed again": lambda: setattr(SessionMachine, "_command", _execute_every_time),
     "one node is a majority": lambda: _count(max),
     "reports come again after a resume": lambda: setattr(ReportSource, "begin", _begin_too_early),
-    "orders outlast their time": lambda: setattr(translation, "_terms", _last_longer),
+    "orders outlast their time": lambda: setattr(translation, "_attributes", _last_longer),
     "nothing is committed after a restart": _commit_nothing_after_a_restart,
 }
 

@@ -25,7 +25,7 @@ from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import KeyedBatch
-from matchengine.venue.client.feeds import partner_number
+from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
 
 _MOST_ROWS: Final = 1000
@@ -131,7 +131,7 @@ async def place_pair(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: pb.NewOrder) -> pb.SubmitResponse:
     """The answer if both orders are accepted; otherwise ApiError, after a single accepted one was cancelled."""
-    stop.partner = partner_number(limit.text_id)
+    stop.partner = oco_leg_number(limit.text_id)
     # The limit order is first: it cannot trade at once, and without it the stop order is rejected.
     commands = [call.command(new_order=order) for order in (limit, stop)]
     # The stop order would become the partner of an older order with this id.

@@ -130,7 +130,7 @@ class BookCommand(msgspec.Struct, frozen=True, gc=False):
 
 
 class Submit(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """A batch of commands on one instrument; the result is a tuple of :data:`ReportRow`.
+    """A batch of commands on one instrument; the result is a tuple of :data:`SeenReport`.
 
     ``time`` is that of the exchange when it was executed, in nanoseconds since the epoch.  Without an answer, it is the
     time of the call, which is not later.
@@ -194,7 +194,7 @@ class Follow(msgspec.Struct, frozen=True, gc=False, tag=True):
 CallArguments: TypeAlias = Submit | Setting | Lapse | Expiry | Depth | OrderQuery | Follow
 #: exec_type, ord_status, side, reason, command, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty,
 #: leaves_qty, cum_qty: a report without order and trade ids, which are shared by all instruments.
-ReportRow: TypeAlias = tuple[int, int, int, str, int, int, int, int, int, int, int, int, int]
+SeenReport: TypeAlias = tuple[int, int, int, str, int, int, int, int, int, int, int, int, int]
 _ROW_FIELDS: Final = 13
 DepthLevels: TypeAlias = tuple[tuple[int, int, int], ...]
 #: (price, quantity) of each order of one side, the first to trade first.
@@ -219,7 +219,7 @@ class MissingEvent(msgspec.Struct, frozen=True, gc=False):
 
 
 CallResult: TypeAlias = (
-    tuple[ReportRow, ...]
+    tuple[SeenReport, ...]
     | tuple[DepthLevels, DepthLevels]
     | tuple[PriceQueue, PriceQueue]
     | tuple[int, int, int, int]
@@ -233,7 +233,7 @@ class CommandReply(msgspec.Struct, frozen=True, gc=False):
     """An acknowledged batch: log index, reports, the order and trade id of each report, place in the entry, time."""
 
     index: int
-    reported: tuple[ReportRow, ...]
+    reported: tuple[SeenReport, ...]
     order_ids: tuple[int, ...]
     trade_ids: tuple[int, ...]
     place: int = 0
@@ -357,7 +357,7 @@ def _command_words(command: BookCommand) -> str:
     return f"{Side(command.side).name} {name} {command.quantity} at {command.price} {kind}{more}"
 
 
-def _row_words(reported: ReportRow) -> str:
+def _row_words(reported: SeenReport) -> str:
     exec_type, _, _, reason, _, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty, leaves, cum = reported
     said = f"{ExecType(exec_type).name} {account}/{cl_ord_id or orig_cl_ord_id} {reason}".strip()
     traded = f" {last_qty} at {last_px}" if last_qty else ""
@@ -397,7 +397,7 @@ def open_order_of(response: pb.OrderResponse) -> OrderLeft:
     return OrderLeft(response.symbol, response.order_id, quantity_of(response.leaves_qty))
 
 
-def row_of(report: pb.Report) -> ReportRow:
+def row_of(report: pb.Report) -> SeenReport:
     """Translate a report."""
     return (
         *(ord(report.exec_type), ord(report.ord_status), int(report.side), report.reason, report.command),

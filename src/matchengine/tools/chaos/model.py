@@ -32,7 +32,7 @@ from matchengine.tools.chaos.call_history import (
     Expiry,
     Lapse,
     OrderQuery,
-    ReportRow,
+    SeenReport,
     Setting,
     Submit,
 )
@@ -97,7 +97,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
     after: Book
     result: CallResult = None
-    reports: tuple[ReportRow, ...] = ()
+    reports: tuple[SeenReport, ...] = ()
 
 
 #: What changes a book.
@@ -230,11 +230,11 @@ def _open(order: ReferenceOrder, turns: list[int], ages: list[int], tops: list[i
     )
 
 
-def _rows(reports: bytes) -> tuple[ReportRow, ...]:
+def _rows(reports: bytes) -> tuple[SeenReport, ...]:
     return tuple(map(_report, unpack_reports(reports)))
 
 
-def _report(report: ReportRecord) -> ReportRow:
+def _report(report: ReportRecord) -> SeenReport:
     head = (report.exec_type, report.ord_status, report.side, _REASONS[report.reason], report.command, report.account)
     amounts = (report.price, report.last_px, report.last_qty, report.leaves_qty, report.cum_qty)
     return (*head, report.cl_ord_id, report.orig_cl_ord_id, *amounts)

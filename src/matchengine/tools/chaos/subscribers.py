@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import GapError, RefusedError
-from matchengine.tools.chaos.call_history import Expiry, PriceQueue, Record, ReportRow, price_of, quantity_of, row_of
+from matchengine.tools.chaos.call_history import Expiry, PriceQueue, Record, SeenReport, price_of, quantity_of, row_of
 from matchengine.tools.chaos.traders import ChaosMarket
 from matchengine.tools.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.v1 import exchange_pb2 as pb
@@ -37,7 +37,7 @@ class _Reports:
     """The reports of an account with their instruments."""
 
     def __init__(self) -> None:
-        self.seen: list[tuple[str, ReportRow]] = []
+        self.seen: list[tuple[str, SeenReport]] = []
         self.gaps: list[_Gap] = []
         #: What is wrong with their positions.
         self.problems: list[str] = []

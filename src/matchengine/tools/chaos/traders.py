@@ -39,7 +39,7 @@ from matchengine.tools.chaos.call_history import (
     Lapse,
     OrderQuery,
     Record,
-    ReportRow,
+    SeenReport,
     Submit,
     answer_of,
     depth_of,
@@ -403,7 +403,7 @@ class Trader:
             return
         self._learn(record.symbol, answer.reported)
 
-    def _learn(self, symbol: str, reported: Sequence[ReportRow]) -> None:
+    def _learn(self, symbol: str, reported: Sequence[SeenReport]) -> None:
         """Forget most of the orders that are not open, and keep some to test commands on them."""
         mine = self._open[symbol]
         for _, ord_status, _, _, _, account, cl_ord_id, orig_cl_ord_id, *_ in reported:

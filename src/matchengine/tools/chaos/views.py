@@ -18,7 +18,7 @@ from matchengine.tools.chaos.call_history import (
     Follow,
     MissingEvent,
     PriceQueue,
-    ReportRow,
+    SeenReport,
 )
 from matchengine.tools.chaos.model import Act, Book, BookModel
 
@@ -38,7 +38,7 @@ class FeedView(msgspec.Struct, frozen=True):
     feeds ``may_go_on``, only what has arrived is compared.  ``levels`` are both sides of the last book by price.
     """
 
-    reports: dict[int, tuple[ReportRow, ...]] = {}
+    reports: dict[int, tuple[SeenReport, ...]] = {}
     trades: tuple[Trade, ...] | None = None
     queues: tuple[PriceQueue, PriceQueue] | None = None
     may_go_on: bool = False
@@ -72,7 +72,7 @@ class FollowedModel:
     def __init__(self, view: FeedView) -> None:
         self._books = BookModel()
         self._accounts = tuple(view.reports)
-        self._feeds: tuple[tuple[ReportRow, ...] | tuple[Trade, ...], ...] = tuple(view.reports.values())
+        self._feeds: tuple[tuple[SeenReport, ...] | tuple[Trade, ...], ...] = tuple(view.reports.values())
         self._has_trades = view.trades is not None
         if view.trades is not None:
             self._feeds += (view.trades,)
@@ -103,10 +103,10 @@ class FollowedModel:
         """Whether both are equal."""
         return right == seen
 
-    def _events(self, reports: tuple[ReportRow, ...]) -> list[list[ReportRow] | list[Trade]]:
+    def _events(self, reports: tuple[SeenReport, ...]) -> list[list[SeenReport] | list[Trade]]:
         """What each feed gets of the reports."""
         reported = [report for report in reports if report[0] not in _REJECTIONS]
-        events: list[list[ReportRow] | list[Trade]] = [
+        events: list[list[SeenReport] | list[Trade]] = [
             [report for report in reported if report[5] == account] for account in self._accounts
         ]
         if self._has_trades:

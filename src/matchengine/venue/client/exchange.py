@@ -210,7 +210,7 @@ class ExchangeReader:
         found: pb.OrderResponse = await self._reads.read_remembered(
             lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
         )
-        # Nodes of an older program tell the state in which the order has lost the id, with this status.
+        # Nodes of an older program report the state in which the order has lost the id, with this status.
         return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
 
     async def open_orders(self) -> list[pb.OrderResponse]:
@@ -361,7 +361,7 @@ class ExchangeReader:
     async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
         """What the account has bought less sold, by symbol, again after each change.
 
-        Only instruments with the rule ``positions`` are told.
+        Only instruments with the rule ``positions`` are published.
         """
         positions: dict[str, str] | None = None
         async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:
@@ -527,7 +527,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def cancel_on_disconnect(self, seconds: float) -> AsyncGenerator[None]:
         """While this is open, the account's orders are cancelled if the exchange does not hear from it for a time.
 
-        The orders stay if the block ends without an error.  A call that fails is told in the log, and the next one is
+        The orders stay if the block ends without an error.  A call that fails is logged, and the next one is
         made all the same.
         """
 
@@ -699,7 +699,7 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
 
 
 def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
-    """How an order stands after a report; what reports do not tell is taken from ``terms``."""
+    """How an order stands after a report; what reports lack is taken from ``terms``."""
     is_triggered = report.exec_type == _TRIGGERED
     return pb.OrderResponse(
         found=bool(report.leaves_qty.strip("0.")),

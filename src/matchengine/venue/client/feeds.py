@@ -30,7 +30,7 @@ T = TypeVar("T")
 SILENCE_S: Final = 12
 #: How often a silent stream that follows the leader looks whether there is another one.
 _LOOK_S: Final = 0.25
-#: A node that has failed so often in a row does not keep others from telling a gap.
+#: A node that has failed so often in a row does not keep others from reporting a gap.
 _GONE: Final = 2
 
 
@@ -199,7 +199,7 @@ class SharedReports:
         self._leader = leader
         self._followed: dict[int, _Followed] = {}
         self._last_number = 0
-        #: What the node of the present stream has to be told; None when that stream has ended.
+        #: What the node of the present stream has to be sent; None when that stream has ended.
         self._requests: asyncio.Queue[pb.ManyReportsRequest | None] = asyncio.Queue()
 
     async def run(self) -> None:
@@ -298,7 +298,7 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
-            after = response.sequence or after  # older nodes tell no changes
+            after = response.sequence or after  # older nodes publish no changes
             yield response
 
 
@@ -307,11 +307,11 @@ def _require_no_gap(response: TradeBatch | ReportBatch, what: str, after: int | 
         raise GapError(f"{what}: those after sequence {after} are no longer known; begin again without it")
 
 
-# --- partners ------------------------------------------------------------------------------
+# --- OCO legs ------------------------------------------------------------------------------
 # Orders of which one cancels the other.
 
 
-def partner_number(text_id: str) -> int:
+def oco_leg_number(text_id: str) -> int:
     """The ``partner`` of a new order that names the order with this client id; RefusedError if it cannot be one."""
     number = number_of(text_id)
     if not number:

@@ -1,7 +1,7 @@
 """What an account has in each instrument, behind each of its trades.
 
 The exchange knows the positions of now.  Earlier ones follow from the trades in the account's feed, so nodes that know
-the same trades tell the same positions.
+the same trades publish the same positions.
 """
 
 from __future__ import annotations

@@ -83,7 +83,7 @@ class AccountReports:
         require_account(self._source.node, self.feed.number, self.trader)
 
     def stand(self, response: pb.ReportsResponse, *, gap: bool = False) -> pb.ReportsResponse:
-        """Tell the sequence and the positions there, in ``response``."""
+        """Publish the sequence and the positions there, in ``response``."""
         self._source.translator.add_positions(response, self._positions)
         response.gap = gap
         return response

@@ -109,7 +109,7 @@ class ManyReportsStream:
             await self._endings.pop(number).aclose()
 
     def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
-        """Tell that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
+        """Report that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
         if not trader:
             raise error
         self._response.parts.add(number=number, refusal=str(error))

@@ -120,7 +120,7 @@ class Translator:
                 response.reports[first + place].position = format_quantity(instrument, lots)
 
     def add_positions(self, response: pb.ReportsResponse, positions: AccountPositions) -> None:
-        """Tell where a client of an account's feed stands, in a response without reports."""
+        """Publish where a client of an account's feed stands, in a response without reports."""
         response.sequence = positions.sequence
         engine = engine_of(self._node)
         for number, lots in positions.lots.items():
