@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from functools import wraps
 from operator import attrgetter
-from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar, cast
 
 import grpc
 
@@ -38,7 +38,8 @@ def _method(part: str, method: Callable[Concatenate[Any, P], T]) -> Callable[Con
     async def await_call(node: Any, *arguments: Any, **options: Any) -> Any:
         return await bound(node)(*arguments, **options)
 
-    return wraps(method)(await_call if inspect.iscoroutinefunction(method) else call)
+    forward = await_call if inspect.iscoroutinefunction(method) else call
+    return cast("Callable[Concatenate[Any, P], T]", wraps(method)(forward))
 
 
 def _property(part: str, original: Any) -> Any:
