@@ -109,6 +109,8 @@ MOVED: Final = {
     "matchengine.replay": "matchengine.tools.replay",
     "matchengine.replay.leaders": "matchengine.tools.replay.run",
     "matchengine.replay.packed_commands": "matchengine.tools.replay.workload",
+    "matchengine.replay.reports_file": "matchengine.tools.replay.files",
+    "matchengine.replay.source": "matchengine.tools.replay.files",
     "matchengine.replica": "matchengine.replication.replica",
     "matchengine.replica.waiting_reads": "matchengine.replication.replica.applier",
     "matchengine.replica.warm_memory": "matchengine.replication.replica.applier",

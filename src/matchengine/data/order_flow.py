@@ -13,10 +13,10 @@ import pyarrow as pa
 from matchengine.data.tables import DIGITS, decimals, joined, report_table
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
+from matchengine.tools.replay.files import read_recording
 from matchengine.tools.replay.flash import is_flash, load_flash
 from matchengine.tools.replay.lobster import load_lobster
 from matchengine.tools.replay.order_file import COLUMNS, contradiction, read_orders
-from matchengine.tools.replay.source import read_recording
 from matchengine.tools.replay.table_reader import leave_out
 from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb

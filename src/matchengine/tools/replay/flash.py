@@ -22,9 +22,8 @@ from matchengine.exchange.types import (
     Reason,
     Side,
 )
+from matchengine.tools.replay.files import ReportsFile, read_recording
 from matchengine.tools.replay.recorded_answers import RecordedAnswer, reports_of
-from matchengine.tools.replay.reports_file import ReportsFile
-from matchengine.tools.replay.source import read_recording
 from matchengine.tools.replay.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
 
 MAGIC: Final = 0x4D4542575F303031

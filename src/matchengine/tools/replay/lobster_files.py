@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
-from matchengine.tools.replay.source import find_file
+from matchengine.tools.replay.files import find_file
 from matchengine.tools.replay.table_reader import TableReader
 
 _DIRECTIONS: Final = {1: Side.BUY, -1: Side.SELL}

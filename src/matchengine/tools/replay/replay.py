@@ -16,12 +16,12 @@ from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.client.session import WINDOW
+from matchengine.tools.replay.files import ReportsFile, open_reports
 from matchengine.tools.replay.flash import judge_flash, load_flash
 from matchengine.tools.replay.lobster import load_lobster, lobster_trades, trade_differences, write_trades
 from matchengine.tools.replay.order_file import load_orders, order_trades
 from matchengine.tools.replay.plan import ReplayPlan, make_plan
 from matchengine.tools.replay.recorded_answers import rejections_of
-from matchengine.tools.replay.reports_file import ReportsFile, open_reports
 from matchengine.tools.replay.run import ClusterRun, RunOutcome, run_in_process
 from matchengine.tools.replay.workload import ReplayWorkload
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader

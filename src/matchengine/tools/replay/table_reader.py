@@ -22,7 +22,7 @@ from typing import Any, Final, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
-from matchengine.tools.replay.source import read_recording
+from matchengine.tools.replay.files import read_recording
 from matchengine.util.user_files import decode_text
 
 #: The value of a cell's text.  Raises ValueError with the rest of a sentence that begins with the column and the text.
