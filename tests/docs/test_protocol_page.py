@@ -12,7 +12,7 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.ingress import order_connection
 from matchengine.replication.ingress import order_connection as connection_watch
-from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import (
     MAX_REQUEST_LENGTH,
@@ -55,7 +55,7 @@ class Exchange:
         self.machine = SessionMachine(ExchangeStateMachine())
         self.index = 0
         self.written = b""
-        self.commands = CommandGatherer(lambda data, done: done(self.apply(data)), lambda: True, lambda send: send())
+        self.commands = GroupedCommands(lambda data, done: done(self.apply(data)), lambda: True, lambda send: send())
         self.apply(raise_levels_envelope(Levels(2, 0)))
         self.apply(open_envelope("lister", 1))
         self.apply(command_envelope(1, 1, 0, pack_instrument("ACME", "0.01", "1")))

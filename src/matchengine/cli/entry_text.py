@@ -25,7 +25,7 @@ from matchengine.replication.sessions.envelopes import (
     SessionCommand,
     decode_compressed,
 )
-from matchengine.replication.sessions.gathered import decode_commands
+from matchengine.replication.sessions.grouped import decode_commands
 from matchengine.replication.sessions.keyed import split_key
 
 _SHOWN_BYTES: Final = 60

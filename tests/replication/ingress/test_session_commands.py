@@ -6,7 +6,7 @@ import pytest
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.ingress.command_gatherer import CommandGatherer
+from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.session_requests import propose_checked
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
@@ -26,7 +26,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = CommandGatherer(self.propose, lambda: 0, lambda send: send())
+        self.commands = GroupedCommands(self.propose, lambda: 0, lambda send: send())
 
     def propose(self, data, done):
         self.proposed.append(data)

@@ -125,7 +125,7 @@ def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads(play)
     async def scenario(cluster):
         await cluster.start("a", machine=Newer, bootstrap=True)
         await cluster.start("b", machine=Words, feature_level=None)
-        with pytest.raises(RefusedError, match="start it with a newer program"):
+        with pytest.raises(RefusedError, match="start it with a newer version"):
             await (await cluster.leader()).add_voter("b", cluster.members["b"])
 
     play(scenario, "ab")

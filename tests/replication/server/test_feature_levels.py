@@ -189,7 +189,7 @@ async def test_a_node_that_is_too_old_is_not_added(node, kind):
         with pytest.raises(RefusedError) as refused:
             await add(node, "node2", address, kind)
     assert str(refused.value) == (
-        f"node2 at {address} executes feature levels up to 0.0, and the cluster's is 1.0; start it with a newer program"
+        f"node2 at {address} executes feature levels up to 0.0, and the cluster's is 1.0; start it with a newer version"
     )
 
 

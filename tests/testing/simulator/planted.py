@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from planted_entry import ORDER_ENTRY
-from planted_gathered import GATHERED
+from planted_grouped import GROUPED
 from planted_known import KNOWN
 from planted_market import MARKET
 from planted_node import NODE
@@ -16,7 +16,7 @@ from planting import Planted, around
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.world import World
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GATHERED, *MARKET)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET)
 
 
 def seeds_of(planted: Planted) -> Iterator[int]:

@@ -7,11 +7,11 @@ from planting import F, Planted, edited, like, never, nothing, replaced, steady
 from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import ratios
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.contracts.levels import GATHERED_COMMANDS
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.venue.feeds.feeds import has_ended
 
 #: The exchange has all that it can do from the first seconds on.
-trading = like(steady, library_levels=(GATHERED_COMMANDS,))
+trading = like(steady, library_levels=(GROUPED_COMMANDS,))
 
 MARKET = (
     # --- grants ---

@@ -20,7 +20,7 @@ from matchengine.replication.contracts.state_machine import Leveled, StateMachin
 #: Session ids are random, the bytes of held answers are limited, and an expiry entry names its sessions.
 SESSION_RULES: Final = 1
 #: One entry may carry the commands of several sessions.
-GATHERED_COMMANDS: Final = 2
+GROUPED_COMMANDS: Final = 2
 #: A large command may be compressed.
 COMPRESSED_COMMANDS: Final = 3
 #: A command may have an idempotency key.

@@ -203,5 +203,5 @@ class FeatureLevels:
         if answer.id in ("", change.server_id) and not answer.newest.covers(active):
             raise RefusedError(
                 f"{change.server_id} at {change.address} executes feature levels up to {answer.newest}, and the "
-                f"cluster's is {active}; start it with a newer program"
+                f"cluster's is {active}; start it with a newer version"
             )

@@ -24,8 +24,8 @@ from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, settler
 from matchengine.replication.ingress import linearizable_read
-from matchengine.replication.ingress.command_gatherer import CommandGatherer
 from matchengine.replication.ingress.group_commit import GroupedProposals
+from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, ServerId, Term
@@ -55,7 +55,7 @@ class Group:
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = CommandGatherer(self._propose, lambda: self.feature_levels.library_level, _soon)
+        self.commands = GroupedCommands(self._propose, lambda: self.feature_levels.library_level, _soon)
         self._proposals = GroupedProposals(self._propose, _soon)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
         self._on_stop = on_stop

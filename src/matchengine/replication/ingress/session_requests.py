@@ -18,8 +18,8 @@ from matchengine.replication.admission.caller import CALLER, client_name
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.backend import Done, Outcome
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
-from matchengine.replication.ingress.command_gatherer import CommandGatherer
 from matchengine.replication.ingress.contracts import IngressNode, PendingOutcome
+from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.sessions import (
     SESSION_OK,
     SessionAnswer,
@@ -179,7 +179,7 @@ class CommandNode(Protocol):
         ...
 
     @property
-    def commands(self) -> CommandGatherer:
+    def commands(self) -> GroupedCommands:
         """Proposes commands of sessions."""
         ...
 

@@ -33,7 +33,7 @@ from matchengine.replication.sessions.envelopes import (
     open_envelope,
     raise_levels_envelope,
 )
-from matchengine.replication.sessions.gathered import COMMAND_ROW, commands_envelope, split_answers
+from matchengine.replication.sessions.grouped import COMMAND_ROW, commands_envelope, split_answers
 from matchengine.replication.sessions.machine import SessionInfo, SessionMachine
 from matchengine.replication.sessions.table import LIMITS, SessionLimits
 

@@ -17,7 +17,7 @@ EXPIRE_SESSIONS is pairs of u64: a session's id and the index of its last entry.
 operator: its ``sequence`` is the number of a session, or 0, and then its payload is the client name whose sessions end.
 At level 0 both are MALFORMED.  EXPIRE belongs to level 0 and closes nothing from level 1 on.
 
-COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`sessions.gathered`.
+COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`sessions.grouped`.
 COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`util.compression`.
 From library level 4 on, a command of any kind may have an idempotency key; see :mod:`sessions.keyed`.
 

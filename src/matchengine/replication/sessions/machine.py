@@ -14,7 +14,7 @@ from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.levels import (
     CLUSTER_IDENTITY,
     COMPRESSED_COMMANDS,
-    GATHERED_COMMANDS,
+    GROUPED_COMMANDS,
     KEYED_COMMANDS,
     MAX_LEVEL,
     SESSION_RULES,
@@ -48,7 +48,7 @@ from matchengine.replication.sessions.envelopes import (
     encode_answer,
     expanded_size,
 )
-from matchengine.replication.sessions.gathered import GatheredExecution, decode_commands
+from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
 from matchengine.replication.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
@@ -253,8 +253,8 @@ class SessionMachine:
             return encode_answer(SessionStatus.MALFORMED)
         if kind == EnvelopeKind.COMMAND:
             return self._command(entry, SessionCommand(session_id, sequence, acknowledged, data[ENVELOPE.size :]))
-        if kind == EnvelopeKind.COMMANDS and self.levels.library >= GATHERED_COMMANDS:
-            return self._gathered(entry)
+        if kind == EnvelopeKind.COMMANDS and self.levels.library >= GROUPED_COMMANDS:
+            return self._grouped(entry)
         if kind == EnvelopeKind.COMPRESSED_COMMAND and self.levels.library >= COMPRESSED_COMMANDS:
             return self._compressed(entry)
         return self._manage(kind, session_id, sequence, data[ENVELOPE.size :], entry.index)
@@ -312,11 +312,11 @@ class SessionMachine:
     def _expire(self, idle_ns: int) -> Answer:
         return encode_answer(SessionStatus.OK, self._table.expire(idle_ns))
 
-    def _gathered(self, entry: Entry) -> Answer | Execution:
+    def _grouped(self, entry: Entry) -> Answer | Execution:
         commands = decode_commands(entry.data)
         if commands is None:
             return encode_answer(SessionStatus.MALFORMED)
-        return GatheredExecution(entry.index, commands, partial(self._command, entry))
+        return GroupedExecution(entry.index, commands, partial(self._command, entry))
 
     def _compressed(self, entry: Entry) -> Answer | Execution:
         command = decode_compressed(entry.data)

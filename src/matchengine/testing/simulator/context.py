@@ -8,8 +8,8 @@ from enum import StrEnum
 from typing import Final, TypeAlias
 
 from matchengine import compat
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS, SESSION_RULES
-from matchengine.replication.ingress.command_gatherer import GATHERING, GatheringLimits
+from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS, SESSION_RULES
+from matchengine.replication.ingress.grouped_commands import GROUP_LIMITS, GroupLimits
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import ServerId
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
@@ -24,21 +24,21 @@ _SLOW_TIMING: Final = 0.1
 _SIZES: Final = (1, 2, 3, 3, 3, 3, 4, 5)
 _GROWN: Final = 0.3
 _SLEEPS: Final = 0.25
-#: Most clusters get as far as to gather commands; some do so under the sessions of level 0, others after a while at 1.
+#: Most clusters get as far as to group commands; some do so under the sessions of level 0, others after a while at 1.
 _LEVELS: Final = (
     (),
     (SESSION_RULES,),
-    (GATHERED_COMMANDS,),
+    (GROUPED_COMMANDS,),
     (COMPRESSED_COMMANDS,),
     (COMPRESSED_COMMANDS,),
-    (SESSION_RULES, GATHERED_COMMANDS),
-    (GATHERED_COMMANDS, COMPRESSED_COMMANDS),
+    (SESSION_RULES, GROUPED_COMMANDS),
+    (GROUPED_COMMANDS, COMPRESSED_COMMANDS),
 )
 #: In some clusters most commands are large, or few fill an entry.
-_GATHERINGS: Final = (
-    *(GATHERING,) * 3,
-    GatheringLimits(large_bytes=400),
-    GatheringLimits(large_bytes=1200, entry_bytes=2000),
+_GROUP_LIMITS: Final = (
+    *(GROUP_LIMITS,) * 3,
+    GroupLimits(large_bytes=400),
+    GroupLimits(large_bytes=1200, entry_bytes=2000),
 )
 #: How long a write takes, in microseconds: on some disks about as long as an election.
 _DISKS: Final = (*((60, 3 * MS),) * 6, (5 * MS, 60 * MS), (20 * MS, 250 * MS))
@@ -123,8 +123,8 @@ class Context:
     def _choose_levels(self, chance: Chance) -> None:
         #: The library levels to which an operator raises the cluster, one after the other.
         self.library_levels = chance.choice(_LEVELS)
-        self.gathering = chance.choice(_GATHERINGS)
-        if max(self.library_levels, default=0) >= GATHERED_COMMANDS and chance.happens(0.5):
+        self.group_limits = chance.choice(_GROUP_LIMITS)
+        if max(self.library_levels, default=0) >= GROUPED_COMMANDS and chance.happens(0.5):
             self.burst = _LONG_BURST  # so much at once that commands have to wait for others
 
     def stream(self, *names: object) -> Chance:

@@ -80,13 +80,13 @@ class FollowedFeeds(Checker):
             return False
         if subscriber.process is None and not subscriber.go_to(process, exchange.engine, feeds[subscriber.name[0]]):
             return False
-        while subscriber.process is process and (spans := subscriber.news()) != []:
+        while subscriber.process is process and (spans := subscriber.updates()) != []:
             if spans is None:
                 self.context.count("gaps in feeds")
                 continue
             for span in spans:
                 if span.index > self._judge.index:
-                    return False  # the process has executed an entry of which the checkers will be told later
+                    return False  # the process has executed an entry of which the checkers will hear later
                 self._compare(subscriber, process, span)
             if not to_the_end:
                 return False
@@ -165,7 +165,7 @@ class _Subscriber:
             self.process = None
             self._feeds.leave(self._feed)
 
-    def news(self) -> list[Span] | None:
+    def updates(self) -> list[Span] | None:
         """The next spans; None if the process has forgotten them, and then those that it still has follow."""
         spans = self._feed.since(self.sequence, _READ_BYTES)
         if spans is None:

@@ -16,7 +16,7 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.testing.simulator.context import Context
 
 #: An entry's kind, session, sequence or number of commands, and acknowledgement; then the session, the acknowledgement
-#: and the size of a gathered command.
+#: and the size of a grouped command.
 _ENVELOPE: Final = Struct("<xBxxQQQ")
 _ROW: Final = Struct("<Q8xQI")
 _COMMAND: Final = 2

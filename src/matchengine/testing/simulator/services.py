@@ -13,8 +13,8 @@ from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
 from matchengine.replication.ingress import linearizable_read
-from matchengine.replication.ingress.command_gatherer import CommandGatherer
 from matchengine.replication.ingress.contracts import PendingOutcome
+from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.ingress.request_stream import RequestStream, answer
 from matchengine.replication.ingress.session_expiry import SessionExpiry
@@ -82,11 +82,11 @@ class ServiceNetwork(ProcessNetwork, Protocol):
         ...
 
 
-class _ObservedGatherer(CommandGatherer):
+class _ObservedCommands(GroupedCommands):
     """Reports every command to the observer; ``in_flight`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
-        sessions, limits = process.sessions, process.context.gathering
+        sessions, limits = process.sessions, process.context.group_limits
         super().__init__(self._propose_entry, lambda: sessions.levels.library, process.before_pump, limits)
         self._process = process
         self.in_flight = 0
@@ -119,7 +119,7 @@ class _IngressNode:
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:
         self._process = process
         self._network = network
-        self.commands = _ObservedGatherer(process)
+        self.commands = _ObservedCommands(process)
         self._reads = SharedReads(self._ask_leader)
 
     @property

@@ -77,7 +77,7 @@ def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> R
 
     ``machine`` must be new; afterwards it has the state.  Nothing is written before the whole file was checked and the
     hash of the state compared.  Raises ValueError for a file or an id that cannot be used, NewerVersionError for the
-    state of a newer program, and DataDirError for a directory that a node has used.
+    state of a newer version, and DataDirError for a directory that a node has used.
     """
     header = read_header(path)
     if config.id in header.members:

@@ -85,7 +85,7 @@ def split_answers(answer: Answer, count: int) -> list[Answer]:
     return divided(behind(answer, ANSWER.size + count * _SIZE_BYTES), sizes)
 
 
-# --- gathered execution --------------------------------------------------------------------
+# --- grouped execution ---------------------------------------------------------------------
 
 #: Begins the command at this place of the entry, or answers it at once.
 Begin: TypeAlias = Callable[[SessionCommand, int], Answer | Execution]
@@ -96,7 +96,7 @@ _STEP_BYTES: Final = 128 * 1024
 _COMMAND_BYTES: Final = 256
 
 
-class GatheredExecution:
+class GroupedExecution:
     """See :class:`matchengine.replication.contracts.state_machine.Execution`; ``index`` is that of the entry."""
 
     __slots__ = ("_answers", "_begin", "_commands", "_index", "_running")

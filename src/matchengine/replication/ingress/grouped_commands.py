@@ -18,7 +18,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
+from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
 from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit, Soon
 from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
@@ -35,7 +35,7 @@ from matchengine.replication.sessions import (
 Propose: TypeAlias = Callable[[bytes, Done], None]
 
 
-class GatheringLimits(msgspec.Struct, frozen=True):
+class GroupLimits(msgspec.Struct, frozen=True):
     """When commands share an entry.
 
     A command of ``large_bytes`` is large; an entry of ``entry_bytes`` has room for a smaller one.  At most so many
@@ -47,18 +47,18 @@ class GatheringLimits(msgspec.Struct, frozen=True):
     commands: int = 64 * 1024
 
 
-GATHERING: Final = GatheringLimits()
+GROUP_LIMITS: Final = GroupLimits()
 
 
-class CommandGatherer:
-    """All session commands of a node pass through one gatherer; ``level()`` is the library level in force."""
+class GroupedCommands:
+    """All session commands of a node pass through one of these; ``level()`` is the library level in force."""
 
     def __init__(
         self,
         propose: Propose,
         level: Callable[[], int],
         soon: Soon,
-        limits: GatheringLimits = GATHERING,
+        limits: GroupLimits = GROUP_LIMITS,
     ) -> None:
         self._propose = propose
         self._level = level
@@ -80,7 +80,7 @@ class CommandGatherer:
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
         level = self._level()
-        if len(command.payload) >= self._limits.large_bytes or level < GATHERED_COMMANDS:
+        if len(command.payload) >= self._limits.large_bytes or level < GROUPED_COMMANDS:
             if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
             # Always here, also if the client has sent a block: all versions of LZ4 agree only on well-formed ones.

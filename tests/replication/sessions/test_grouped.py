@@ -30,7 +30,7 @@ from matchengine.replication.sessions import (
     raise_levels_envelope,
     split_answers,
 )
-from matchengine.replication.sessions.gathered import COMMAND_ROW, MAX_COMMANDS
+from matchengine.replication.sessions.grouped import COMMAND_ROW, MAX_COMMANDS
 from matchengine.testing.simulator.witness import ExecutionWitness
 from matchengine.util.answers import CHUNK_BYTES, from_chunks, whole
 

@@ -5,22 +5,22 @@ from __future__ import annotations
 from planting import F, Planted, around, edited, like, steady
 from plants import execute_again_at_once
 
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GATHERED_COMMANDS
-from matchengine.replication.ingress.command_gatherer import CommandGatherer, GatheringLimits
+from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
+from matchengine.replication.ingress.grouped_commands import GroupedCommands, GroupLimits
 from matchengine.replication.sessions import SessionLimits
-from matchengine.replication.sessions.gathered import GatheredExecution
+from matchengine.replication.sessions.grouped import GroupedExecution
 from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
 #: Clients send much at once, and commands have to wait for an entry.
-gathering = like(steady, library_levels=(GATHERED_COMMANDS,), gathering=GatheringLimits(), burst=40)
+gathering = like(steady, library_levels=(GROUPED_COMMANDS,), gathering=GroupLimits(), burst=40)
 slow = like(gathering, disk_latency=(20 * MS, 250 * MS))
-compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GatheringLimits(large_bytes=200))
+compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GroupLimits(large_bytes=200))
 
-GATHERED = (
+GROUPED = (
     # --- the entry ---
     Planted("the commands of an entry are executed backwards", "", "own answers",
-            edited(GatheredExecution.step, {
+            edited(GroupedExecution.step, {
                 "commands[place]": "commands[-1 - place]",
                 "self._begin(command, place)": "self._begin(command, len(commands) - 1 - place)",
                 "encode_answers(self._index, answers)": "encode_answers(self._index, answers[::-1])"}),
@@ -28,37 +28,37 @@ GATHERED = (
     Planted("a retry in the entry of its first attempt is executed again", "", "exactly once",
             around(SessionMachine, "_command", execute_again_at_once), (F.SUCCESSION, F.PAUSE), habits=slow, seed=3),
     Planted("gathered commands acknowledge nothing", "", "held answers",
-            edited(SessionMachine._gathered, {
+            edited(SessionMachine._grouped, {
                 "partial(self._command, entry)":
                 "lambda each, place: self._command(entry, msgspec.structs.replace(each, acknowledged=0), place)"}),
             (F.SUCCESSION,), habits=gathering),
     # --- the leader ---
     Planted("answers are told in the order of their size", "", "acknowledged commands kept",
-            edited(CommandGatherer._settle, {
+            edited(GroupedCommands._settle, {
                 "split_answers(outcome.result, len(sent))":
                 "sorted(split_answers(outcome.result, len(sent)), key=len)"}),
             (F.SUCCESSION,), habits=gathering),
     Planted("a refused command shifts the answers of its entry", "", "acknowledged commands kept",
-            edited(CommandGatherer._settle, {
+            edited(GroupedCommands._settle, {
                 "split_answers(outcome.result, len(sent))":
                 "sorted(split_answers(outcome.result, len(sent)), key=lambda answer: answer[1] != 1)"}),
             (F.SUCCESSION, F.PAUSE),
             habits=like(gathering, session_limits=SessionLimits(answers_per_session=4))),
     Planted("commands that wait are forgotten when an entry fails", "", "bounded memory",
-            edited(CommandGatherer._settle, {
+            edited(GroupedCommands._settle, {
                 "self._unanswered -= len(sent)":
                 "self._unanswered -= len(sent); isinstance(outcome, Failure) and self._waiting.clear()"}),
             (F.SUCCESSION, F.TRANSFER), habits=gathering, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
-            edited(CommandGatherer.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
-            habits=like(gathering, gathering=GatheringLimits(large_bytes=200))),
+            edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
+            habits=like(gathering, gathering=GroupLimits(large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
-            edited(CommandGatherer.propose, {"level < GATHERED_COMMANDS": "False"}), (),
+            edited(GroupedCommands.propose, {"level < GROUPED_COMMANDS": "False"}), (),
             habits=like(gathering, library_levels=())),
     # --- compressed commands ---
     Planted("commands are compressed before the feature level allows it", "", "progress",
-            edited(CommandGatherer.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),
-            habits=like(compressing, library_levels=(GATHERED_COMMANDS,))),
+            edited(GroupedCommands.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),
+            habits=like(compressing, library_levels=(GROUPED_COMMANDS,))),
     Planted("compressed commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._compressed, {
                 "self._command(entry, command)":

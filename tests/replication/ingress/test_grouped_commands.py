@@ -14,7 +14,7 @@ from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, Stop
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import finish
-from matchengine.replication.ingress.command_gatherer import GATHERING, CommandGatherer, GatheringLimits
+from matchengine.replication.ingress.grouped_commands import GROUP_LIMITS, GroupedCommands, GroupLimits
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry
 from matchengine.replication.sessions import (
     COMMAND_ROW,
@@ -45,16 +45,16 @@ class Echo:
 class Node:
     """Its entries are committed when the test says so; sessions 1 to 300 are open."""
 
-    def __init__(self, level: int = 2, limits: GatheringLimits = GATHERING) -> None:
+    def __init__(self, level: int = 2, limits: GroupLimits = GROUP_LIMITS) -> None:
         self.machine = SessionMachine(Echo())
         self.index = 0
         self.refusal: MatchEngineError | None = None
         self.in_flight: deque[tuple[bytes, Done]] = deque()
-        #: What the gatherer has proposed, and the outcome of each command by its session and sequence.
+        #: What was proposed, and the outcome of each command by its session and sequence.
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
         self.at_end_of_turn = []
-        self.gatherer = CommandGatherer(
+        self.grouped_commands = GroupedCommands(
             self.propose, lambda: self.machine.levels.library, self.at_end_of_turn.append, limits
         )
         self.apply(raise_levels_envelope(Levels(1, 0)))
@@ -94,7 +94,7 @@ class Node:
             assert (session, sequence) not in self.told
             self.told[session, sequence] = outcome
 
-        self.gatherer.propose(command, done)
+        self.grouped_commands.propose(command, done)
         return command.envelope()
 
     def commit(self) -> None:
@@ -106,7 +106,7 @@ class Node:
         done(Failure(error))
 
 
-def gathered(*commands: tuple[int, int]) -> bytes:
+def grouped(*commands: tuple[int, int]) -> bytes:
     return commands_envelope([SessionCommand(session, sequence, 0, b"x") for session, sequence in commands])
 
 
@@ -115,9 +115,9 @@ def test_what_comes_while_an_entry_is_in_flight_goes_together_when_that_is_done(
     first = node.send(1, 1)
     for session in (3, 4, 5):
         node.send(session, 1)
-    assert (node.proposed, node.gatherer.has_waiting) == ([first], True)
+    assert (node.proposed, node.grouped_commands.has_waiting) == ([first], True)
     node.commit()
-    assert (node.proposed[1:], node.gatherer.has_waiting) == ([gathered((3, 1), (4, 1), (5, 1))], False)
+    assert (node.proposed[1:], node.grouped_commands.has_waiting) == ([grouped((3, 1), (4, 1), (5, 1))], False)
 
 
 def test_the_commands_of_one_turn_share_an_entry():
@@ -126,18 +126,18 @@ def test_the_commands_of_one_turn_share_an_entry():
         node.arrive(session, 1)
     assert (node.proposed, len(node.at_end_of_turn)) == ([], 1)
     node.end_turn()
-    assert node.proposed == [gathered((1, 1), (2, 1), (3, 1))]
+    assert node.proposed == [grouped((1, 1), (2, 1), (3, 1))]
 
 
 def test_the_end_of_a_turn_adds_no_second_entry():
     node = Node()
     node.arrive(2, 1)
-    node.gatherer.send_waiting()
+    node.grouped_commands.send_waiting()
     node.arrive(3, 1)
     node.end_turn()
     assert len(node.proposed) == 1
     node.commit()
-    assert node.proposed[1:] == [gathered((3, 1))]
+    assert node.proposed[1:] == [grouped((3, 1))]
 
 
 def test_a_client_alone_waits_for_nothing_but_its_own_entry():
@@ -163,7 +163,7 @@ def test_each_command_gets_its_own_answer_and_the_index_of_the_entry():
 
 # --- large commands -------------------------------------------------------------------------
 
-LARGE = bytes(GATHERING.large_bytes)
+LARGE = bytes(GROUP_LIMITS.large_bytes)
 
 
 def test_large_commands_go_at_once_however_many_are_in_flight():
@@ -189,7 +189,7 @@ def test_a_large_command_does_not_overtake_a_small_one_of_its_session():
     assert node.send(5, 1, LARGE) == node.proposed[-1]
     assert len(node.proposed) == 2, "commands of other sessions wait on"
     large = node.send(4, 2, LARGE)
-    assert node.proposed[2:] == [gathered((3, 1), (4, 1)), large]
+    assert node.proposed[2:] == [grouped((3, 1), (4, 1)), large]
 
 
 # --- full entries ---------------------------------------------------------------------------
@@ -206,11 +206,11 @@ def test_commands_that_fill_an_entry_go_at_once():
     node.send(room + 2, 1, bytes(size))
     assert len(node.proposed) == 2
     assert MAX_ENTRY_BYTES - COMMAND_ROW.size - size < len(node.proposed[1]) <= MAX_ENTRY_BYTES
-    assert node.gatherer.has_waiting
+    assert node.grouped_commands.has_waiting
 
 
 def test_an_entry_may_be_filled_to_the_last_byte():
-    node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)))
+    node = Node(limits=GroupLimits(large_bytes=100, entry_bytes=ENVELOPE.size + 2 * (COMMAND_ROW.size + 10)))
     for session in (1, 2, 3):
         node.send(session, 1, bytes(10))
     assert len(node.proposed) == 1
@@ -219,29 +219,29 @@ def test_an_entry_may_be_filled_to_the_last_byte():
 
 
 def test_while_full_entries_are_in_flight_commands_wait_for_all_of_them():
-    node = Node(limits=GatheringLimits(large_bytes=100, entry_bytes=200))
+    node = Node(limits=GroupLimits(large_bytes=100, entry_bytes=200))
     for session in range(1, 12):
         node.send(session, 1, bytes(30))
     assert len(node.in_flight) > 3
     while len(node.in_flight) > 1:
         node.commit()
-        assert node.gatherer.has_waiting
+        assert node.grouped_commands.has_waiting
     node.commit()
-    assert not node.gatherer.has_waiting
+    assert not node.grouped_commands.has_waiting
 
 
 def test_an_entry_that_must_not_overtake_commands_sends_them_before():
     node = Node()
-    node.gatherer.send_waiting()
+    node.grouped_commands.send_waiting()
     assert node.proposed == []
     for session in (1, 3, 4):
         node.send(session, 1)
-    node.gatherer.send_waiting()
-    assert node.proposed[1:] == [gathered((3, 1), (4, 1))]
+    node.grouped_commands.send_waiting()
+    assert node.proposed[1:] == [grouped((3, 1), (4, 1))]
 
 
 def test_the_number_of_commands_without_an_outcome_is_bounded():
-    node = Node(limits=GatheringLimits(commands=5))
+    node = Node(limits=GroupLimits(commands=5))
     for session in range(1, 7):
         node.send(session, 1)
     assert isinstance(node.told[6, 1], Failure)
@@ -272,7 +272,7 @@ def test_when_the_level_is_raised_the_entries_before_do_not_count():
     assert len(node.proposed) == 4
     for _ in range(4):
         node.commit()
-    assert node.proposed[4:] == [gathered((3, 2), (4, 2))]
+    assert node.proposed[4:] == [grouped((3, 2), (4, 2))]
 
 
 # --- failures -------------------------------------------------------------------------------
@@ -318,7 +318,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
     node = Node()
     for session in (1, 3):
         node.send(session, 1)
-    node.gatherer.propose(SessionCommand(4, 1, 0, b"x"), lambda _: None)
+    node.grouped_commands.propose(SessionCommand(4, 1, 0, b"x"), lambda _: None)
     data, done = node.in_flight.popleft()
     outcome = node.apply(data)
     original = node.told
@@ -331,7 +331,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 
     node.told = Answering()
     done(outcome)
-    assert node.proposed[1:] == [gathered((3, 1), (4, 1), (3, 2))]
+    assert node.proposed[1:] == [grouped((3, 1), (4, 1), (3, 2))]
 
 
 # --- any course -----------------------------------------------------------------------------
@@ -340,7 +340,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 @given(st.integers(0, 2**32))
 def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
     random = Random(seed)
-    limits = GatheringLimits(random.choice([20, 100]), random.choice([200, 500]))
+    limits = GroupLimits(random.choice([20, 100]), random.choice([200, 500]))
     node = Node(random.choice([1, 2]), limits)
     last = dict.fromkeys(range(1, 6), 0)
     payloads = {}
@@ -357,7 +357,7 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             node.raise_to(2)
         if random.random() < 0.7:
             node.end_turn()
-        assert node.gatherer.has_waiting <= bool(node.in_flight or node.at_end_of_turn)
+        assert node.grouped_commands.has_waiting <= bool(node.in_flight or node.at_end_of_turn)
     node.end_turn()
     while node.in_flight:
         node.commit()
