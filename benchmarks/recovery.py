@@ -24,6 +24,7 @@ async def failover(plan: Plan) -> Rows:
                 for node in cluster.nodes:
                     if not node.running:
                         node.start()
+                for node in cluster.nodes:
                     await cluster.caught_up(node)
                 await order(client, 2 * kill + 1)
                 leader = await cluster.leader()
