@@ -280,8 +280,11 @@ def _moved_name(module: str, name: str) -> Any:
     if not new:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     place, _, advice = new.partition("; ")
+    found, library = _find(place), _find("matchengine")
+    if name in library.__all__ and getattr(library, name) is found:
+        place = f"matchengine:{name}"
     _warn(f"{module}.{name}", advice or place.replace(":", "."))
-    return _find(place)
+    return found
 
 
 def _has_moved(*prefixes: str) -> bool:

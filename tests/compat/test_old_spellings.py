@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import importlib
 import pickle
+import pkgutil
 import re
 import subprocess
 import sys
@@ -44,6 +45,11 @@ def test_a_moved_name_is_the_object_of_its_successor(old, new):
     (module, _, name), (successor, _, new_name) = old.partition(":"), new.partition(";")[0].partition(":")
     # Warnings are errors here, so a successor that has moved as well fails.
     home = importlib.import_module(successor)
+    if not name and hasattr(home, "__path__"):
+        # A package may have nothing but modules.
+        submodules = (each.name for each in pkgutil.iter_modules(home.__path__))
+        submodule = next(each for each in submodules if f"{module}.{each}" not in compat.MOVED)
+        module, home = f"{module}.{submodule}", importlib.import_module(f"{successor}.{submodule}")
     if not name:
         name = new_name = next(each for each in dir(home) if each[0] != "_")
     expected = getattr(home, new_name)
@@ -75,7 +81,7 @@ def test_an_old_module_does_not_hide_the_function_of_its_name():
 def test_a_whole_package_can_move(monkeypatch):
     monkeypatch.setitem(compat.MOVED, "matchengine.gone.deep.types", "matchengine.replication.raft.types")
     monkeypatch.setattr(matchengine, "gone", None, raising=False)
-    with deprecated("use matchengine.replication.raft.types.Entry"):
+    with deprecated("use matchengine.Entry"):
         assert execute("from matchengine.gone.deep.types import Entry")["Entry"] is matchengine.Entry
     for name in ("gone", "gone.deep", "gone.deep.types"):
         del sys.modules[f"matchengine.{name}"]
