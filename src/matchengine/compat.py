@@ -128,6 +128,7 @@ MOVED: Final = {
     "matchengine.runtime.metrics": "matchengine.replication.host.measurements",
     "matchengine.runtime.node:Node": "matchengine:RaftNode",
     "matchengine.runtime.node:Services": "matchengine.replication.host.raft_node:AddServices",
+    "matchengine.runtime.raft_node:Endpoint": "matchengine.replication.host.host:Endpoint",
     "matchengine.runtime.service_manager": "matchengine.replication.host.run_node",
     "matchengine.runtime.session_limit": "matchengine.replication.admission.quotas",
     "matchengine.runtime.standstills": "matchengine.replication.admission.quotas",
