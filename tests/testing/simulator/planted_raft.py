@@ -172,7 +172,7 @@ RAFT = (
             (F.AMBUSH, F.PARTITION, F.SNAPSHOT), habits=hasty_short, seed=2),
     Planted("the commit index passes a snapshot that comes in", "", "state-machine safety",
             edited(Installer.received, {"request.snapshot.index <= core.log.commit": "False"}),
-            (F.HELD,), habits=like(steady_short, fault_gap_us=900 * MS), seed=1),
+            (F.HELD,), habits=like(steady_tiny, fault_gap_us=900 * MS), seed=1),
     Planted("what was handed out before a snapshot is handed out again", "", "clear stop",
             edited(RaftLog.reset, {"self.durable = self.handed = ": "self.durable = "}),
             (F.SUCCESSION,), habits=steady_short, seed=1),
