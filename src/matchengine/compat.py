@@ -226,8 +226,8 @@ def _warn(old: str, new: str) -> None:
 def _deprecated(text: str) -> None:
     """Warn at the nearest line that is not ours; Python shows that in a main program and in tests."""
     frame: FrameType | None = sys._getframe()  # noqa: SLF001 - documented, in spite of its name
-    level = 1
-    while frame and (module := frame.f_globals.get("__name__", "")).partition(".")[0] in ("matchengine", "importlib"):
+    level, ours = 1, ("matchengine", "importlib", "cyclopts")  # above cyclopts is the main program of a command
+    while frame and (module := frame.f_globals.get("__name__", "")).partition(".")[0] in ours:
         # The module warnings does not count the frames of the import system.
         level += not module.startswith("importlib._bootstrap")
         frame = frame.f_back

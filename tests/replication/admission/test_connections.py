@@ -11,8 +11,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from matchengine.replication.admission import connections, memory_limit, sockets
-from matchengine.replication.admission.connections import ConnectionLimits, max_connections
-from matchengine.replication.admission.memory_limit import ClientConnection, MemoryLimit
+from matchengine.replication.admission.connections import PortLimits, max_connections
+from matchengine.replication.admission.memory_limit import MemoryLimit, OpenConnection
 from matchengine.replication.admission.sockets import AcceptedSocket, AcceptedSockets
 
 MIB = 2**20
@@ -25,7 +25,7 @@ class Port:
         self._stack = stack
         self._server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self.sockets = stack.enter_context(AcceptedSockets(self._server.getsockname()[1]))
-        self.limits = ConnectionLimits(8, 0, has_certificates=has_certificates)
+        self.limits = PortLimits(8, 0, has_certificates=has_certificates)
 
     def connect(self, data=b""):
         client = self._stack.enter_context(socket.create_connection(self._server.getsockname()))
@@ -145,7 +145,7 @@ class Process:
         return (self._own + sum(held for _, held in self._open.values())) * MIB
 
     async def _connections(self):
-        return [ClientConnection(name, calls, partial(self._end, name)) for name, (calls, _) in self._open.items()]
+        return [OpenConnection(name, calls, partial(self._end, name)) for name, (calls, _) in self._open.items()]
 
     def _end(self, name):
         self._ended.add(name)

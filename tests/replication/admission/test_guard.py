@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import subprocess
+import sys
 from contextlib import asynccontextmanager
 
 import grpc
@@ -105,3 +107,10 @@ def test_what_belonged_to_removed_mechanisms_is_accepted_and_says_that_it_has_no
         asyncio.run(run())
     names = [str(each.message).split()[0] for each in caught]
     assert names == ["quiet_share", "background=", "RaftNode.turns", "RaftNode.port_watch"]
+
+
+def test_the_command_says_that_quiet_share_has_no_effect(tmp_path):
+    options = ("--id", "a", "--data-dir", tmp_path, "--quiet-share", "12", "--print-config")
+    command = (sys.executable, "-m", "matchengine.cli.main", "node", *options)
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert "quiet_share is deprecated and has no effect" in done.stderr

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from matchengine.replication.admission.connections import ConnectionLimits
+from matchengine.replication.admission.connections import PortLimits
 from matchengine.replication.admission.quotas import CallLimits, Pauses, SessionLimit
 from matchengine.replication.admission.request_memory import NodeMemory
 from matchengine.replication.config import NodeConfig
@@ -15,7 +15,7 @@ class Admission:
 
     def __init__(self, config: NodeConfig, read_index: Callable[[], Awaitable[object]]) -> None:
         mib = 2**20
-        self.connections = ConnectionLimits(config.connections, config.memory * mib, has_certificates=bool(config.tls))
+        self.connections = PortLimits(config.connections, config.memory * mib, has_certificates=bool(config.tls))
         self.memory = NodeMemory(config.request_memory * mib)
         self.calls = CallLimits(config.client_calls, config.client_open_calls, config.client_memory * mib, self.memory)
         self.sessions = SessionLimit(config.client_sessions, read_index)

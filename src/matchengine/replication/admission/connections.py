@@ -18,7 +18,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Final
 
-from matchengine.replication.admission.memory_limit import ClientConnection, MemoryLimit
+from matchengine.replication.admission.memory_limit import MemoryLimit, OpenConnection
 from matchengine.replication.admission.sockets import AcceptedSocket, AcceptedSockets, descriptors
 
 logger = logging.getLogger(__name__)
@@ -56,7 +56,7 @@ class OpenCalls:
             del self.counts[connection], self.callers[connection]
 
 
-class ConnectionLimits:
+class PortLimits:
     """At most :func:`max_connections` of ``connections``, and ``memory_bytes`` for the process; 0 for any memory."""
 
     def __init__(self, connections: int, memory_bytes: int, *, has_certificates: bool) -> None:
@@ -90,11 +90,11 @@ class ConnectionLimits:
             # An eighth is left free, so that a newcomer is not the next to go.
             _end(sockets, others[: len(accepted) - limit * 7 // 8], limit)
 
-    async def of_clients(self, sockets: AcceptedSockets) -> list[ClientConnection]:
+    async def of_clients(self, sockets: AcceptedSockets) -> list[OpenConnection]:
         """Those that may end for memory.  Without certificates, one without a client's call may be a node's."""
         counts, callers = self.calls.counts, self.calls.callers
         return [
-            ClientConnection(callers.get(each.name) or each.peer[0], counts[each.name], partial(sockets.end, each))
+            OpenConnection(callers.get(each.name) or each.peer[0], counts[each.name], partial(sockets.end, each))
             for each in self._without_nodes(await sockets.among(descriptors()))
             if self._has_certificates or each.name in counts
         ]

@@ -23,7 +23,7 @@ _STATM: Final = "/proc/self/statm"
 _POLLS: Final = 10
 
 
-class ClientConnection(NamedTuple):
+class OpenConnection(NamedTuple):
     """A connection of ``client``, a certificate or a host, with so many open ``calls``."""
 
     client: str
@@ -42,7 +42,7 @@ def resident_bytes() -> int:
     return pages * os.sysconf("SC_PAGESIZE")
 
 
-def of_heaviest_client(connections: list[ClientConnection]) -> list[ClientConnection]:
+def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection]:
     """Those of the client that has the most connections and calls."""
     weights = Counter[str]()
     for each in connections:
@@ -57,7 +57,7 @@ class MemoryLimit:
     POLL_S: Final = 0.05
 
     def __init__(self, max_bytes: int) -> None:
-        self.ports: list[Callable[[], Awaitable[list[ClientConnection]]]] = []
+        self.ports: list[Callable[[], Awaitable[list[OpenConnection]]]] = []
         self._max_bytes = self._threshold = max_bytes
 
     async def check(self) -> None:
@@ -75,7 +75,7 @@ class MemoryLimit:
             text = "the process needs %(own)d MiB for itself, and the limit is %(most)d: raise --memory"
             logger.warning(text, {"own": used // 2**20, "most": self._max_bytes // 2**20})
 
-    async def _shed(self, choose: Callable[[list[ClientConnection]], list[ClientConnection]]) -> bool:
+    async def _shed(self, choose: Callable[[list[OpenConnection]], list[OpenConnection]]) -> bool:
         """End the chosen connections, also when they come back; returns whether that has freed enough."""
         for _ in range(_POLLS):
             await asyncio.to_thread(_trim)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.errors import BusyError, ForbiddenError, StoppedError
 from matchengine.replication.admission.connections import max_connections
-from matchengine.replication.admission.memory_limit import ClientConnection
+from matchengine.replication.admission.memory_limit import OpenConnection
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.auth.contexts import expiry_in, identity_in, server_contexts
 from matchengine.replication.auth.expiry import CertificateExpiry
@@ -102,8 +102,8 @@ class OrderEntryPort:
                 client.connection.fail(StoppedError(str(own or client.expiry)))
             client.look(now_s)
 
-    async def _connections(self) -> list[ClientConnection]:
-        return [ClientConnection(each.connection.caller or each.host, 0, each.drop) for each in self._clients]
+    async def _connections(self) -> list[OpenConnection]:
+        return [OpenConnection(each.connection.caller or each.host, 0, each.drop) for each in self._clients]
 
     def _leadership_changed(self, leading: bool) -> None:
         if not leading:
