@@ -6,7 +6,7 @@ import re
 
 from matchengine.gateways.fix.acceptor import FixConnection
 from matchengine.gateways.fix.codec import Decoder
-from matchengine.gateways.fix.dictionary import WHOLE, Dictionary, Group, Layout, one_of
+from matchengine.gateways.fix.dictionary import WHOLE, Dictionary, Layout, RepeatingGroup, one_of
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import FIELDS, ORDERS, SESSION
 from matchengine.gateways.fix.times import format_time
@@ -20,7 +20,7 @@ VOLATILE = {9, 10, 52, 60, 122}
 ORDER = ORDERS["D"]._replace(required=(11, 54, 60, 40))
 ECHOED = {
     "D": ORDER._replace(optional=ORDER.optional | {55}),
-    "d": Layout((320, 322, 323), frozenset({22, 55, 58, 167, 336}), {454: Group(455, frozenset({456}))}),
+    "d": Layout((320, 322, 323), frozenset({22, 55, 58, 167, 336}), {454: RepeatingGroup(455, frozenset({456}))}),
 }
 SPECIAL = {167: one_of("CS"), 454: WHOLE}
 DICTIONARY = Dictionary({**SESSION, **ECHOED}, {**FIELDS, **SPECIAL})

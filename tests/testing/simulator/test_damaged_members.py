@@ -11,7 +11,7 @@ from matchengine.replication.raft.proposals import ChangeKind
 from matchengine.testing.simulator import Fault, Plan, run
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.operators import Operator
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
@@ -71,7 +71,7 @@ def test_members_change_while_one_is_damaged(monkeypatch: pytest.MonkeyPatch) ->
     assert seen["changed beside a damaged member"] >= 10
 
 
-def _is_damaged_member(host: Host, cluster: Cluster) -> bool:
+def _is_damaged_member(host: SimulatedHost, cluster: Cluster) -> bool:
     leader = cluster.leader()
     if leader is None or leader.process is None:
         return False

@@ -10,7 +10,7 @@ from matchengine.errors import StorageError
 from matchengine.replication.storage.log_end import LogEnd
 from matchengine.testing.simulator import Fault, Plan, run
 from matchengine.testing.simulator.checkers import Checkers
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 
 FAULTS = (Fault.WIPE, Fault.REJOIN)
 
@@ -21,14 +21,14 @@ def seen(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     seen: Counter[str] = Counter()
     refused = Checkers.refused
 
-    def lose(self: Host) -> None:
+    def lose(self: SimulatedHost) -> None:
         seen["lost"] += bool(self.lose_something())
 
-    def watched(self: Checkers, host: Host, error: StorageError) -> None:
+    def watched(self: Checkers, host: SimulatedHost, error: StorageError) -> None:
         seen["refused"] += "lost" in str(error) or "is gone" in str(error)
         refused(self, host, error)
 
-    monkeypatch.setattr(Host, "lose_disk", lose)
+    monkeypatch.setattr(SimulatedHost, "lose_disk", lose)
     monkeypatch.setattr(Checkers, "refused", watched)
     return seen
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from matchengine.testing.simulator import Fault, Plan, run, simulation
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.schedule import Schedule
 
 STRIKES_LATER = (Fault.POWER, Fault.KILL, Fault.SYNC_ERROR, Fault.WRITE_ERROR)
@@ -13,20 +13,20 @@ STRIKES_LATER = (Fault.POWER, Fault.KILL, Fault.SYNC_ERROR, Fault.WRITE_ERROR)
 
 def test_no_process_ends_after_the_last_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     ended: list[str] = []
-    stop, fell = Schedule.stop, Host.fell
+    stop, fell = Schedule.stop, SimulatedHost.fell
 
     def stop_and_look(self: Schedule) -> None:
         stop(self)
         ended.clear()
 
-    def note(self: Host) -> None:
+    def note(self: SimulatedHost) -> None:
         ended.append(self.id)
         fell(self)
 
     # The last act of a run restarts a node on purpose.
     monkeypatch.setattr(simulation._Simulation, "_ask_a_restarted_node", lambda _self: None)
     monkeypatch.setattr(Schedule, "stop", stop_and_look)
-    monkeypatch.setattr(Host, "fell", note)
+    monkeypatch.setattr(SimulatedHost, "fell", note)
     for seed in range(8):
         assert run(Plan(seed, 2000, faults=STRIKES_LATER)).failure is None
         assert not ended, f"seed {seed}"

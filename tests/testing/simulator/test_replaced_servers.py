@@ -12,7 +12,7 @@ import pytest
 
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.testing.simulator.host import End, Host
+from matchengine.testing.simulator.host import End, SimulatedHost
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
@@ -38,20 +38,20 @@ class Machines:
             assert timeline.now < bound, "nothing comes of it"
             timeline.step()
 
-    def leader(self) -> Host:
+    def leader(self) -> SimulatedHost:
         self.until(lambda: self.world.leader() is not None)
         leader = self.world.leader()
         assert leader is not None
         return leader
 
-    def followers(self) -> list[Host]:
+    def followers(self) -> list[SimulatedHost]:
         """The other voters."""
         leader = self.leader()
         assert leader.process is not None
         voters = leader.process.replica.core.membership.voters
         return [host for host in self.world.hosts.values() if host is not leader and host.id in voters]
 
-    def change(self, kind: ChangeKind, host: Host) -> None:
+    def change(self, kind: ChangeKind, host: SimulatedHost) -> None:
         """One change of the membership, until it is done."""
         done: list[object] = []
         process = self.leader().process
@@ -60,22 +60,22 @@ class Machines:
         self.until(lambda: bool(done))
         assert isinstance(done[0], Outcome), done
 
-    def switch_off(self, *hosts: Host) -> None:
+    def switch_off(self, *hosts: SimulatedHost) -> None:
         for host in hosts:
             host.end_soon(End.POWER, 0)
             host.down_until = FOR_EVER_US
 
-    def switch_on(self, *hosts: Host) -> None:
+    def switch_on(self, *hosts: SimulatedHost) -> None:
         for host in hosts:
             host.down_until = 0
             host.start()
 
-    def scrap(self, host: Host) -> None:
+    def scrap(self, host: SimulatedHost) -> None:
         """The machine is gone for good."""
         host.end_soon(End.POWER, 0)
         host.damaged = "it was scrapped"
 
-    def new_at(self, address: str) -> Host:
+    def new_at(self, address: str) -> SimulatedHost:
         """An empty server of a new id at this address, a member of nothing."""
         host = self.world.new_host(address)
         host.start()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 
-class ClientConnection(Protocol):
+class ClientLink(Protocol):
     """Carries messages to the client, and reports how many it has read."""
 
     @property

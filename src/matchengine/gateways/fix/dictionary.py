@@ -102,7 +102,7 @@ TIME: Final = Format(r"[0-9]{8}+-[0-9]{2}+:[0-9]{2}+:[0-9]{2}+(?:\.[0-9]{3,12}+|
 DATE: Final = Format(r"[0-9]{8}", parse=parse_date)
 
 
-class Group(NamedTuple):
+class RepeatingGroup(NamedTuple):
     """A repeating group: each of its entries begins with the field ``first``."""
 
     first: int
@@ -117,7 +117,7 @@ class Layout(NamedTuple):
 
     required: tuple[int, ...] = ()
     optional: frozenset[int] = frozenset()
-    groups: Mapping[int, Group] = {}
+    groups: Mapping[int, RepeatingGroup] = {}
     is_open: bool = False
 
 

@@ -23,7 +23,7 @@ from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, Session
 from matchengine.gateways.fix.trader import FixTrader
 
 if TYPE_CHECKING:
-    from matchengine.gateways.fix.client_connection import ClientConnection
+    from matchengine.gateways.fix.client_connection import ClientLink
     from matchengine.gateways.fix.codec import Message
     from matchengine.gateways.fix.settings import SessionSettings
     from matchengine.v1 import exchange_pb2 as pb
@@ -83,7 +83,7 @@ class FixClient:
 
     # --- the session -----------------------------------------------------------------------------
 
-    async def prepare(self, logon: Message, link: ClientConnection, grantee: str = "") -> FixSession:
+    async def prepare(self, logon: Message, link: ClientLink, grantee: str = "") -> FixSession:
         """The session for a client that logs on, which is this gateway's from then on unless it is connected.
 
         The account has to be granted to ``grantee``, if there is one.  The text of a RefusedError is for the client.
@@ -96,7 +96,7 @@ class FixClient:
             self._may_skip = True
             raise
 
-    async def _prepare(self, logon: Message, link: ClientConnection, grantee: str) -> FixSession:
+    async def _prepare(self, logon: Message, link: ClientLink, grantee: str) -> FixSession:
         stored = await self._log.read(self._name)
         # Also for a client that seems to be here: it may have been at another gateway since.
         if self._trader is not None and stored.epoch != self._epoch:
@@ -293,7 +293,7 @@ class FixClient:
 
     # --- the connection --------------------------------------------------------------------------
 
-    def log_on(self, link: ClientConnection) -> None:
+    def log_on(self, link: ClientLink) -> None:
         """Use a new connection, on which the client hears of its orders."""
         assert self._trader is not None
         self._leave()
@@ -310,7 +310,7 @@ class FixClient:
         self._is_away.clear()
         logger.info("%(client)s: logged on", {"client": self.comp_id})
 
-    def log_off(self, link: ClientConnection, reason: str) -> None:
+    def log_off(self, link: ClientLink, reason: str) -> None:
         """A connection has ended; the client may have a newer one already."""
         if self._seat is not None and self._seat.link is link and self._trader is not None:
             session = self._trader.session
@@ -380,7 +380,7 @@ def _is_rejection(kind: str, body: str) -> bool:
 class Seat(NamedTuple):
     """A connection, and the tasks that run for it."""
 
-    link: ClientConnection
+    link: ClientLink
     following: asyncio.Task[None]
     renewing: asyncio.Task[None] | None
     market_data: MarketData

@@ -14,8 +14,8 @@ from matchengine.gateways.fix.dictionary import (
     WRONG_VALUE,
     Dictionary,
     Format,
-    Group,
     Layout,
+    RepeatingGroup,
     at_most,
     one_of,
 )
@@ -84,19 +84,19 @@ SESSION: Final = {
     "4": Layout((36,), frozenset({123})),
     "5": Layout(optional=frozenset({58, 354, 355})),
     "A": Layout(
-        (98, 108), frozenset({95, 96, 141, 383, 464, 553, 554, 789, 8013}), {384: Group(372, frozenset({385}))}
+        (98, 108), frozenset({95, 96, 141, 383, 464, 553, 554, 789, 8013}), {384: RepeatingGroup(372, frozenset({385}))}
     ),
 }
 
 #: The groups that clients send most: parties and trading sessions.  Only their counts are checked.
-_USUAL_GROUPS: Final = {453: Group(448), 386: Group(336)}
-_SYMBOLS: Final = {146: Group(55)}
+_USUAL_GROUPS: Final = {453: RepeatingGroup(448), 386: RepeatingGroup(336)}
+_SYMBOLS: Final = {146: RepeatingGroup(55)}
 #: What an order may have beyond instrument, side and type.
 _TERMS: Final = (1, 18, 38, 44, 59, 99, 110, 111, 126, 211, 432, 835, 836)
 
 
 def _request(
-    required: tuple[int, ...], optional: tuple[int, ...] = (), groups: Mapping[int, Group] = _USUAL_GROUPS
+    required: tuple[int, ...], optional: tuple[int, ...] = (), groups: Mapping[int, RepeatingGroup] = _USUAL_GROUPS
 ) -> Layout:
     return Layout(required, frozenset(optional), groups, is_open=True)
 
@@ -121,7 +121,7 @@ QUERIES: Final = {
 
 #: What a client can subscribe to.
 MARKET_DATA: Final = {
-    "V": _request((262, 263, 264, 267, 146), (265, 266), {267: Group(269), **_SYMBOLS}),
+    "V": _request((262, 263, 264, 267, 146), (265, 266), {267: RepeatingGroup(269), **_SYMBOLS}),
     "e": _request((324, 55, 263), (), {}),
 }
 

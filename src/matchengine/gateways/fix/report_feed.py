@@ -15,7 +15,7 @@ from typing import Final
 
 from matchengine.errors import ForbiddenError
 from matchengine.gateways.fix import reports
-from matchengine.gateways.fix.client_connection import ClientConnection
+from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
 from matchengine.gateways.fix.order_terms import FixTerms
 from matchengine.gateways.fix.pending_requests import FixRequest, PendingRequests
@@ -104,7 +104,7 @@ class ReportFeed:
 
     # --- following it --------------------------------------------------------------------------
 
-    async def follow(self, link: ClientConnection) -> None:
+    async def follow(self, link: ClientLink) -> None:
         """Send all reports; for as long as the client is here."""
         while True:
             updates = self._all_reports.batches(self._reader.account, self.position, self._reader.trader)

@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from matchengine.exchange.types import Reason
-from matchengine.gateways.fix.client_connection import ClientConnection
+from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
@@ -84,7 +84,7 @@ class FixTrader:
         self._queries = Queries(reader, self._execution, settings)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
-        self._link: ClientConnection | None = None
+        self._link: ClientLink | None = None
         self._read = _Progress(0, claimed.answered, claimed.reported, session.numbering)
         #: What the client will have when it answers the last question.
         self._asked: _Progress | None = None
@@ -123,7 +123,7 @@ class FixTrader:
         self._must_store.set()
         return False
 
-    def logged_on(self, link: ClientConnection) -> None:
+    def logged_on(self, link: ClientLink) -> None:
         """The client has a new connection, on which it will not answer what it was asked before."""
         self._link, self._asked = link, None
 
@@ -201,11 +201,11 @@ class FixTrader:
 
     # --- what happens to the orders ------------------------------------------------------------
 
-    async def follow(self, link: ClientConnection) -> None:
+    async def follow(self, link: ClientLink) -> None:
         """Send all reports about the account's orders; for as long as the client is here."""
         await self._feed.follow(link)
 
-    async def follow_again(self, link: ClientConnection) -> None:
+    async def follow_again(self, link: ClientLink) -> None:
         """As :meth:`follow`, from the last report on of which the client has said that it has read it.
 
         After a Logon, a client reads nothing before it has asked for what it has missed.  By then, the first reports of

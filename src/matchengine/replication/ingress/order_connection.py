@@ -37,7 +37,7 @@ from matchengine.replication.ingress.slices import SLICE_BYTES, slices
 from matchengine.replication.sessions import SessionAnswer, SessionStatus, decode_answer
 
 
-class ConnectionLimits(NamedTuple):
+class OrderConnectionLimits(NamedTuple):
     """Requests of one connection that may be ``unanswered``, and their bytes; at either bound nothing more is read.
 
     No more requests are taken in one turn, because some are answered at once: a flood of them must not keep the node
@@ -49,7 +49,7 @@ class ConnectionLimits(NamedTuple):
     slice_bytes: int = SLICE_BYTES
 
 
-CONNECTION_LIMITS: Final = ConnectionLimits()
+CONNECTION_LIMITS: Final = OrderConnectionLimits()
 
 
 class OrderEntry(Protocol):
@@ -134,7 +134,7 @@ class OrderConnection:
     session.  ``is_over`` after the last frame was written.  ``memory`` holds the requests without an answer.
     """
 
-    def __init__(self, node: OrderEntry, link: Link, limits: ConnectionLimits = CONNECTION_LIMITS) -> None:
+    def __init__(self, node: OrderEntry, link: Link, limits: OrderConnectionLimits = CONNECTION_LIMITS) -> None:
         self.caller = ""
         self.memory = RequestMemory()
         self.session_id = 0

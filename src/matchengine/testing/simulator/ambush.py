@@ -14,11 +14,11 @@ from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.faults import Faults
-from matchengine.testing.simulator.host import End, Host
+from matchengine.testing.simulator.host import End, SimulatedHost
 from matchengine.testing.simulator.timeline import MS, SECOND, WORLD
 from matchengine.testing.simulator.world import World
 
-Deed: TypeAlias = Callable[[Host, Chance], str]
+Deed: TypeAlias = Callable[[SimulatedHost, Chance], str]
 _BURST: Final = 3
 #: A leader can have a successor from so many nodes on; if it has none after this time, it is back all the same.
 _ENOUGH: Final = 3
@@ -105,14 +105,14 @@ class Ambushes:
         self._world.network.weather.heal(pairs)
         self._divided_until = 0
 
-    def _hand_over(self, successor: Host, pairs: set[tuple[str, str]], chance: Chance) -> None:
+    def _hand_over(self, successor: SimulatedHost, pairs: set[tuple[str, str]], chance: Chance) -> None:
         """Reconnect the old leader to the next one, which replaces its log with a snapshot."""
 
         def elected(second: ServerId) -> None:
             self._reunite(pairs)
             self._world.timeline.after(0, take_snapshots, self._world.hosts[second])
 
-        def take_snapshots(second: Host) -> None:
+        def take_snapshots(second: SimulatedHost) -> None:
             self.snapshots(second, chance)
 
         self._world.traps.add(Moment.ELECTED, elected)
@@ -126,7 +126,7 @@ class Ambushes:
         delay = 0 if chance.happens(0.5) else chance.skewed(0, 50 * MS)
         self._world.timeline.after(delay, self._strike, moment, self._world.hosts[server], deed, chance)
 
-    def _strike(self, moment: Moment, host: Host, deed: Deed, chance: Chance) -> None:
+    def _strike(self, moment: Moment, host: SimulatedHost, deed: Deed, chance: Chance) -> None:
         if not self._faults.are_on:
             return
         description = deed(host, chance)
@@ -136,7 +136,7 @@ class Ambushes:
 
     # --- what is done ----------------------------------------------------------------------
 
-    def cut_off(self, host: Host, chance: Chance) -> str:
+    def cut_off(self, host: SimulatedHost, chance: Chance) -> str:
         """Cut the server off: it cannot send, cannot receive, or both.  Some clients stay connected to it."""
         others = [name for name in self._world.hosts if name != host.id]
         if chance.happens(0.5):
@@ -146,15 +146,15 @@ class Ambushes:
         self._faults.cut(chance, pairs, both_ways=way == "both")
         return f"{host.id}, {way}"
 
-    def kill(self, host: Host, chance: Chance) -> str:
+    def kill(self, host: SimulatedHost, chance: Chance) -> str:
         """Kill the server's process, at once or at one of its next calls to the disk."""
         return self._faults.end(host, chance, End.KILLED, soon=True)
 
-    def power(self, host: Host, chance: Chance) -> str:
+    def power(self, host: SimulatedHost, chance: Chance) -> str:
         """Cut the server's power, at once or at one of its next calls to the disk."""
         return self._faults.end(host, chance, End.POWER, soon=True)
 
-    def pause(self, host: Host, chance: Chance) -> str:
+    def pause(self, host: SimulatedHost, chance: Chance) -> str:
         """Pause it for about as long as an election takes, or much longer."""
         if host.process is None or host.paused:
             return ""
@@ -163,12 +163,12 @@ class Ambushes:
         self._world.timeline.after(duration, host.resume)
         return f"{host.id} for {duration // MS} ms"
 
-    def hold_answers(self, host: Host, chance: Chance) -> str:
+    def hold_answers(self, host: SimulatedHost, chance: Chance) -> str:
         """Delay all messages to the server, which then arrive together."""
         others = [name for name in self._world.hosts if name != host.id]
         return self._faults.hold([(other, host.id) for other in others], chance)
 
-    def hold_appends(self, host: Host, chance: Chance) -> str:
+    def hold_appends(self, host: SimulatedHost, chance: Chance) -> str:
         """Delay the appends to the server, also those in progress, but no other messages."""
         until = self._world.timeline.now + chance.skewed(50 * MS, 2 * SECOND)
         for other in self._world.hosts:
@@ -176,21 +176,21 @@ class Ambushes:
                 self._world.network.hold_appends(other, host.id, until)
         return f"to {host.id}"
 
-    def slow_disk(self, host: Host, chance: Chance) -> str:
+    def slow_disk(self, host: SimulatedHost, chance: Chance) -> str:
         """Make its disk writes as slow as an election."""
         return self._faults.slow_down(host, chance)
 
-    def change(self, host: Host, chance: Chance) -> str:
+    def change(self, host: SimulatedHost, chance: Chance) -> str:
         """Change members, at the leader that is known now."""
         del host
         return self._world.operator.change(chance)
 
-    def transfer(self, host: Host, chance: Chance) -> str:
+    def transfer(self, host: SimulatedHost, chance: Chance) -> str:
         """Transfer leadership."""
         del host
         return self._world.operator.transfer(chance)
 
-    def snapshots(self, host: Host, chance: Chance) -> str:
+    def snapshots(self, host: SimulatedHost, chance: Chance) -> str:
         """Take a snapshot on every node, or on this one."""
         everywhere = chance.happens(0.5)
         for each in self._world.hosts.values() if everywhere else (host,):
@@ -198,7 +198,7 @@ class Ambushes:
                 each.process.enter(each.process.replica.snapshot, lambda _: None)
         return "everywhere" if everywhere else host.id
 
-    def heal(self, host: Host, chance: Chance) -> str:
+    def heal(self, host: SimulatedHost, chance: Chance) -> str:
         """Restore all connections now."""
         del host, chance
         weather = self._world.network.weather
@@ -207,7 +207,7 @@ class Ambushes:
         weather.calm_latency()
         return "all links"
 
-    def read(self, host: Host, chance: Chance) -> str:
+    def read(self, host: SimulatedHost, chance: Chance) -> str:
         """Let clients read from it repeatedly."""
         for client in self._world.clients:
             for _ in range(_BURST):

@@ -16,7 +16,7 @@ from matchengine.replication.raft.types import Entry, Index, Restored, Role, Ser
 from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context, Moment
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import COMMITTED_IN_ORDER, Claims, InvariantError, Seen, View
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
@@ -110,7 +110,7 @@ class Checkers:
             process.view = None
             self.seen.claims[process.id].crash()
 
-    def wiped(self, host: Host) -> None:
+    def wiped(self, host: SimulatedHost) -> None:
         """The server has an empty disk, on purpose."""
         self.seen.claims.pop(host.id, None)
 

@@ -21,7 +21,7 @@ from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.client_streams import SimulatedCommandStream, SimulatedOrderEntryStream, failure
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import PROGRESS
 from matchengine.testing.simulator.market_operator import is_administrator, trader_of
 from matchengine.testing.simulator.services import (
@@ -178,7 +178,7 @@ class SimulatedClient:
         self.read_at(self._chance.choice(self.network.known_hosts()))
         self.context.timeline.after(self._rest() // 2, self._read)
 
-    def read_at(self, host: Host) -> None:
+    def read_at(self, host: SimulatedHost) -> None:
         """A linearizable read at this node."""
         context = self.context
         query = self._chance.randrange(0, context.workload.queries)

@@ -9,7 +9,7 @@ from matchengine.replication.raft.types import Configuration, Restored, Server, 
 from matchengine.testing.simulator.checkers import Checkers
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context, Moment
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.rules import RULES
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import MS
@@ -48,16 +48,16 @@ class Cluster(Context):
         for host in self.hosts.values():
             host.start()
 
-    def new_host(self, address: str = "") -> Host:
+    def new_host(self, address: str = "") -> SimulatedHost:
         """Add a machine with an empty disk that belongs to no cluster, at a new address unless one is given."""
         return self._add_host(f"n{len(self.hosts) + 1}", None, address)
 
-    def _add_host(self, server: ServerId, first: Restored | None, address: str = "") -> Host:
-        host = Host(self, self.checkers, self.network, server, first, address)
+    def _add_host(self, server: ServerId, first: Restored | None, address: str = "") -> SimulatedHost:
+        host = SimulatedHost(self, self.checkers, self.network, server, first, address)
         self.network.connect(host)
         return host
 
-    def leader(self) -> Host | None:
+    def leader(self) -> SimulatedHost | None:
         """The leader of the newest term, as far as any node knows it."""
         leading = [h for h in self.hosts.values() if h.process is not None and h.process.leads and not h.paused]
         return max(leading, key=lambda h: h.process.replica.soft_state.term if h.process else 0, default=None)

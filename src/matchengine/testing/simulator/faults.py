@@ -9,7 +9,7 @@ from typing import Final
 from matchengine.replication.raft.types import ServerId, Suffrage
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.context import Moment
-from matchengine.testing.simulator.host import End, Host
+from matchengine.testing.simulator.host import End, SimulatedHost
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.world import World
 
@@ -202,7 +202,7 @@ class Faults:
         said_by = others if chance.happens(0.6) else [chance.choice(others)]
         return self.hold([(name, to) for name in said_by], chance)
 
-    def _appends_behind_snapshot(self, leader: Host, host: Host, chance: Chance) -> str:
+    def _appends_behind_snapshot(self, leader: SimulatedHost, host: SimulatedHost, chance: Chance) -> str:
         """Appends arrive so late that the leader sends a snapshot meanwhile, whose bytes arrive later still."""
         world = self._world
         until = world.timeline.now + chance.randrange(900 * MS, 2500 * MS)
@@ -218,7 +218,7 @@ class Faults:
         return f"appends {leader.id} -> {host.id}, and a snapshot behind them"
 
     @staticmethod
-    def _take_snapshot(host: Host) -> None:
+    def _take_snapshot(host: SimulatedHost) -> None:
         if host.process is not None:
             host.process.enter(host.process.replica.snapshot, lambda _: None)
 
@@ -254,7 +254,7 @@ class Faults:
 
     # --- processes -------------------------------------------------------------------------
 
-    def _victim(self, chance: Chance) -> Host | None:
+    def _victim(self, chance: Chance) -> SimulatedHost | None:
         """A running node, the leader more often than others."""
         running = [h for h in self._world.hosts.values() if h.process is not None]
         leader = self._world.leader()
@@ -270,7 +270,7 @@ class Faults:
             return self._blackout(chance)
         return self.end(self._victim(chance), chance, End.POWER)
 
-    def end(self, host: Host | None, chance: Chance, end: End, *, soon: bool = False) -> str:
+    def end(self, host: SimulatedHost | None, chance: Chance, end: End, *, soon: bool = False) -> str:
         """End a process at once or at a call to its disk; with ``soon``, at one of the very next calls."""
         if host is None or (soon and host.process is None):
             return ""
@@ -296,7 +296,7 @@ class Faults:
         names = [host.id for host in hosts]
         return f"{', '.join(names)} for {duration // MS} ms{self._lose_touch(names, duration, chance)}"
 
-    def _stalled(self, chance: Chance) -> list[Host]:
+    def _stalled(self, chance: Chance) -> list[SimulatedHost]:
         """The machines to pause: one, or several that share hardware."""
         hosts = self._world.hosts
         if chance.happens(0.5):
@@ -389,7 +389,7 @@ class Faults:
         host = self._victim(chance)
         return "" if host is None else self.slow_down(host, chance)
 
-    def slow_down(self, host: Host, chance: Chance) -> str:
+    def slow_down(self, host: SimulatedHost, chance: Chance) -> str:
         """Make every write take about as long as an election, or a large part of that."""
         host.disk.latency = chance.choice(((5 * MS, 60 * MS), (20 * MS, 250 * MS)))
         self._later(chance.skewed(500 * MS, 5 * SECOND), host.disk.be_quick)

@@ -41,12 +41,12 @@ class HostObserver(ProcessObserver, Protocol):
         """The node has stopped itself."""
         ...
 
-    def wiped(self, host: Host) -> None:
+    def wiped(self, host: SimulatedHost) -> None:
         """The server has an empty disk, on purpose."""
         ...
 
 
-class Host:
+class SimulatedHost:
     """One machine with the server ``id`` on it; ``first`` is set for those that found the cluster.
 
     Its ``address`` may be that of a server that was removed.

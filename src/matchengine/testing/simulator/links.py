@@ -6,7 +6,7 @@ from typing import Final
 
 from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 
 
 class Links:
@@ -15,23 +15,23 @@ class Links:
     def __init__(self, context: Context) -> None:
         self.context = context
         self.weather = Weather()
-        self.hosts: dict[ServerId, Host] = {}
-        self._by_address: dict[str, Host] = {}
+        self.hosts: dict[ServerId, SimulatedHost] = {}
+        self._by_address: dict[str, SimulatedHost] = {}
         self._breaks = context.stream("breaks")
         self._chance = context.stream("network")
 
     # --- machines --------------------------------------------------------------------------
 
-    def connect(self, host: Host) -> None:
+    def connect(self, host: SimulatedHost) -> None:
         """Take a machine into the network, in the place of the one that had its address."""
         self.hosts[host.id] = host
         self._by_address[host.address] = host
 
-    def host_at(self, address: str) -> Host | None:
+    def host_at(self, address: str) -> SimulatedHost | None:
         """The machine with this address."""
         return self._by_address.get(address)
 
-    def known_hosts(self) -> list[Host]:
+    def known_hosts(self) -> list[SimulatedHost]:
         """The machines at which clients try."""
         return [host for host in self.hosts.values() if not host.damaged]
 

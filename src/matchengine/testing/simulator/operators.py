@@ -19,7 +19,7 @@ from matchengine.replication.raft.types import Configuration, ServerId
 from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.cluster import Cluster
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.timeline import MS, SECOND
 
 _ROUND_US: Final = 500 * MS
@@ -111,7 +111,7 @@ class Operator:
         gone = [h for h in self._cluster.hosts.values() if h.damaged and configuration.get(h.id) is None]
         return next((h.address for h in gone if self._cluster.network.host_at(h.address) is h), "")
 
-    def _spare(self, configuration: Configuration) -> Host | None:
+    def _spare(self, configuration: Configuration) -> SimulatedHost | None:
         """A working machine without a vote."""
         hosts = self._cluster.hosts.values()
         return next((h for h in hosts if not h.is_damaged and not configuration.is_voter(h.id)), None)
@@ -131,7 +131,7 @@ class Operator:
         description = f"{kind.name.lower()} {target.id} at {leader.id}"
         return f"{description}, {self._and_another(leader, chance)}" if chance.happens(_HASTE) else description
 
-    def _and_another(self, leader: Host, chance: Chance) -> str:
+    def _and_another(self, leader: SimulatedHost, chance: Chance) -> str:
         """Request another change before the first one is done, which the leader has to delay."""
         kind = chance.choice(tuple(ChangeKind))
         if leader.process is None:
@@ -170,7 +170,9 @@ class Operator:
             return ""
         return self._replace(leader, chance.choice(founders), chance, founds_again=True)
 
-    def _replace(self, leader: Host, target: Host, chance: Chance, *, founds_again: bool = False) -> str:
+    def _replace(
+        self, leader: SimulatedHost, target: SimulatedHost, chance: Chance, *, founds_again: bool = False
+    ) -> str:
         if not self._may_change(ChangeKind.REMOVE_SERVER, target) or self._was_alone(target):
             return ""
         kind = ChangeKind.ADD_VOTER if chance.happens(0.5) else ChangeKind.ADD_NONVOTER
@@ -184,7 +186,7 @@ class Operator:
         self._change(leader, ChangeKind.REMOVE_SERVER, target.id, wipe_and_add)
         return f"{target.id} is removed, wiped and added again at {leader.id}"
 
-    def _was_alone(self, target: Host) -> bool:
+    def _was_alone(self, target: SimulatedHost) -> bool:
         """Whether a log may name it as the only voter.
 
         With an empty disk it would receive that log, and could elect itself; ``docs/limits.md`` warns operators.
@@ -194,13 +196,15 @@ class Operator:
             return True
         return any(target.id in host.sole_voters() for host in hosts)
 
-    def _slow_down(self, target: Host, leader: Host) -> None:
+    def _slow_down(self, target: SimulatedHost, leader: SimulatedHost) -> None:
         """Delay the answers of the server that is replaced, so that the last ones arrive after that."""
         pair, weather = (target.id, leader.id), self._cluster.network.weather
         weather.slow[pair] = _SLOW
         self._cluster.timeline.after(_SLOW_US, weather.speed_up, pair)
 
-    def _rejoin(self, leader: Host, target: Host, kind: ChangeKind, until: int, founds_again: bool) -> None:
+    def _rejoin(
+        self, leader: SimulatedHost, target: SimulatedHost, kind: ChangeKind, until: int, founds_again: bool
+    ) -> None:
         """Wipe and add again, once no server takes the target for a member."""
         if not self._is_settled(leader) or self._cluster.timeline.now > until:
             return
@@ -213,7 +217,7 @@ class Operator:
         target.start()
         self._change(leader, kind, target.id)
 
-    def _is_settled(self, leader: Host) -> bool:
+    def _is_settled(self, leader: SimulatedHost) -> bool:
         """Whether it has led for so long that no request for a vote of its term, or of an earlier one, is in flight.
 
         A wiped server has forgotten its votes, and would give a second one.
@@ -223,7 +227,7 @@ class Operator:
 
     def _target(
         self, kind: ChangeKind, configuration: Configuration, chance: Chance, *, most: int = 0, least: int
-    ) -> Host | None:
+    ) -> SimulatedHost | None:
         members = [h for h in self._cluster.hosts.values() if configuration.get(h.id) is not None]
         others = [h for h in self._cluster.hosts.values() if configuration.get(h.id) is None and not h.damaged]
         if kind in (ChangeKind.ADD_VOTER, ChangeKind.ADD_NONVOTER):
@@ -240,7 +244,7 @@ class Operator:
         return chance.choice(members) if members else None
 
     def _change(
-        self, leader: Host, kind: ChangeKind, server_id: ServerId, then: Callable[[], None] | None = None
+        self, leader: SimulatedHost, kind: ChangeKind, server_id: ServerId, then: Callable[[], None] | None = None
     ) -> None:
         process = leader.process
         assert process is not None
@@ -285,11 +289,11 @@ class Operator:
 
     # --- what may be lost ------------------------------------------------------------------
 
-    def may_lose(self, host: Host) -> bool:
+    def may_lose(self, host: SimulatedHost) -> bool:
         """Whether every configuration that is or may come into force keeps a majority without this disk."""
         return _all_survive(self._in_play(), self._lost() | {host.id})
 
-    def _may_change(self, kind: ChangeKind, host: Host) -> bool:
+    def _may_change(self, kind: ChangeKind, host: SimulatedHost) -> bool:
         """Whether every configuration that may come into force, this change included, keeps a majority of good disks.
 
         Whatever else is damaged or in progress does not delay it.
@@ -302,7 +306,7 @@ class Operator:
     def _lost(self) -> set[ServerId]:
         return {host.id for host in self._cluster.hosts.values() if host.is_damaged}
 
-    def _in_play(self, but: Host | None = None) -> set[Configuration]:
+    def _in_play(self, but: SimulatedHost | None = None) -> set[Configuration]:
         """Every configuration that some server but ``but`` holds, and what the changes in progress make of them."""
         self._forget()
         found = {c for host in self._cluster.hosts.values() if host is not but for c in host.configurations()}
@@ -310,12 +314,12 @@ class Operator:
             found = _with(found, change)
         return found
 
-    def _configuration(self, leader: Host) -> Configuration:
+    def _configuration(self, leader: SimulatedHost) -> Configuration:
         assert leader.process is not None
         return leader.process.replica.core.membership.latest
 
 
-def _asked(kind: ChangeKind, host: Host) -> ChangeMembership:
+def _asked(kind: ChangeKind, host: SimulatedHost) -> ChangeMembership:
     return ChangeMembership(kind, host.id, host.address)
 
 

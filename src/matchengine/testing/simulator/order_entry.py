@@ -8,7 +8,7 @@ from typing import Final
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, RefusedError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
-from matchengine.replication.ingress.order_connection import ConnectionLimits, OrderConnection
+from matchengine.replication.ingress.order_connection import OrderConnection, OrderConnectionLimits
 from matchengine.replication.ingress.order_frames import (
     Close,
     ErrorCode,
@@ -29,7 +29,7 @@ from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import SECOND
 
 #: Small, because simulated clients have few and short commands in flight.
-_LIMITS: Final = ConnectionLimits(unanswered=4, unanswered_bytes=600, slice_bytes=250)
+_LIMITS: Final = OrderConnectionLimits(unanswered=4, unanswered_bytes=600, slice_bytes=250)
 #: What the client's machine takes before the connection has to wait.
 _UNREAD_BYTES: Final = 400
 #: How long a connection may do nothing although it could.

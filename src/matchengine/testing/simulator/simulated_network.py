@@ -29,7 +29,7 @@ from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.storage.contracts import SnapshotSink
 from matchengine.replication.transport import wire
 from matchengine.testing.simulator.context import Context, Moment
-from matchengine.testing.simulator.host import Host
+from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.links import Links
 from matchengine.testing.simulator.services import Reply, SimulatedServices
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
@@ -478,7 +478,7 @@ class ServiceCall:
         if host is not None and links.reaches(self._source, host.id):
             timeline.after(links.latency(self._source, host.id), self._arrive, host)
 
-    def _arrive(self, host: Host) -> None:
+    def _arrive(self, host: SimulatedHost) -> None:
         services = host.services
         if services is not None:
             services.process.enter(self._ask, services, self._reply)
@@ -489,7 +489,7 @@ class ServiceCall:
         assert self._host is not None
         self._return(self._host, result, error)
 
-    def _return(self, host: Host, result: object, error: Exception | None) -> None:
+    def _return(self, host: SimulatedHost, result: object, error: Exception | None) -> None:
         links = self._links
         if links.reaches(host.id, self._source):
             links.context.timeline.after(links.latency(host.id, self._source), self._settle, result, error)
