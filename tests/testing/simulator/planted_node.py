@@ -158,7 +158,7 @@ NODE = (
     Planted("why sessions ended is missing from the snapshot", "", "state-machine safety",
             edited(snapshot.snapshot_chunks, {
                 "list(table.endings.values()) if isinstance(table, BoundedTable) else []": "[]"}),
-            (F.SUCCESSION, F.KILL), seed=7,
+            (F.SUCCESSION, F.KILL), seed=22,
             habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(1, 2))),
     Planted("no session ends because it is idle", "", "idle sessions end",
             replaced(SessionExpiry, "expire", nothing), (F.LOSS, F.KILL), steps=3000,
