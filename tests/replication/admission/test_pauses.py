@@ -63,7 +63,7 @@ def test_a_client_that_took_too_much_is_refused_alone(time):
     async def scenario():
         stops = Pauses()
         await work(stops, "tom", 2 * MAX_PAUSE_DELAY_S * PAUSE_SHARE)
-        with pytest.raises(BusyError, match=r"pauses: tom has taken more .* try again in 20 s"):
+        with pytest.raises(BusyError, match=r"standstills: tom has taken more .* try again in 20 s"):
             await work(stops, "tom", 0)
         await work(stops, "eve", 0)
         time.now += 2 * MAX_PAUSE_DELAY_S

@@ -213,7 +213,7 @@ class Turn:
             wait_s = self._due_s - time.monotonic() - PAUSE_BURST_S / PAUSE_SHARE
             if wait_s > MAX_PAUSE_DELAY_S:
                 raise BusyError(
-                    f"pauses: {client} has taken more of this node's time than one client may; "
+                    f"standstills: {client} has taken more of this node's time than one client may; "
                     f"try again in {wait_s:.0f} s, or ask another node"
                 )
             await asyncio.sleep(max(wait_s, 0.0))
