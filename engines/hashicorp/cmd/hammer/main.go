@@ -36,10 +36,10 @@ const (
 )
 
 type hammer struct {
-	client   examplepb.ExampleClient
-	patience time.Duration
-	attempt  time.Duration
-	pause    time.Duration
+	client  examplepb.ExampleClient
+	timeout time.Duration
+	attempt time.Duration
+	pause   time.Duration
 }
 
 // answer is one acknowledged word.
@@ -63,10 +63,10 @@ type report struct {
 
 func main() {
 	addresses := flag.String("addresses", "multi:///localhost:50051,localhost:50052,localhost:50053", "the nodes")
-	workers := flag.Int("workers", 10, "requests under way at any time")
+	workers := flag.Int("workers", 10, "requests in flight at any time")
 	count := flag.Int("count", 1999, "how many words; 0 adds words until Ctrl-C")
 	prefix := flag.String("prefix", "word", "what the words begin with; their number follows")
-	patience := flag.Duration("patience", time.Minute, "how long a word is tried")
+	timeout := flag.Duration("patience", time.Minute, "how long a word is tried")
 	attempt := flag.Duration("attempt", 5*time.Second, "deadline of one try")
 	pause := flag.Duration("pause", 0, "how long a worker rests after a word")
 	acknowledged := flag.String("acknowledged", "", "file that gets a line for every acknowledged word")
@@ -84,7 +84,7 @@ func main() {
 	if err != nil {
 		log.Fatalf("hammer: --acknowledged: %v", err)
 	}
-	h := &hammer{examplepb.NewExampleClient(connection), *patience, *attempt, *pause}
+	h := &hammer{examplepb.NewExampleClient(connection), *timeout, *attempt, *pause}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, os.Interrupt)
 	began := time.Now()
@@ -170,7 +170,7 @@ func (h *hammer) best() ([]string, error) {
 
 // untilDone repeats what the nodes call retriable, which the word tracker allows: a word may be added twice.
 func (h *hammer) untilDone(call func(context.Context) error) (int, error) {
-	deadline, pause := time.Now().Add(h.patience), firstPause
+	deadline, pause := time.Now().Add(h.timeout), firstPause
 	for retries := 0; ; retries++ {
 		ctx, cancel := context.WithTimeout(context.Background(), h.attempt)
 		err := call(ctx)

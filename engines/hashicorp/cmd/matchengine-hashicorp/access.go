@@ -33,16 +33,16 @@ type access struct {
 	setRaft func(*raft.Raft)
 }
 
-// openAccess takes the certificate in a folder; "" is for none, and then everybody is trusted.
-func openAccess(folder string) (access, error) {
-	if folder == "" {
+// openAccess takes the certificate in a directory; "" is for none, and then everybody is trusted.
+func openAccess(directory string) (access, error) {
+	if directory == "" {
 		return access{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			[]grpc.ServerOption{admitting(believeNode)},
 			func(*raft.Raft) {},
 		}, nil
 	}
-	files, err := certificates.Open(folder)
+	files, err := certificates.Open(directory)
 	if err != nil {
 		return access{}, fmt.Errorf("--tls: %w", err)
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	// entriesTarget is where a frame of entries ends, so that the other half acknowledges large batches in parts.
 	entriesTarget = 1 << 20
-	// proposalsQueued is what the other half may have under way, barriers among them; it counts them itself.
+	// proposalsQueued is what the other half may have in flight, barriers among them; it counts them itself.
 	proposalsQueued = 64<<10 + 8<<10
 
 	// lastWords bounds the time in which a half that stops may say why to one that does not listen.
@@ -82,8 +82,8 @@ type pending struct {
 }
 
 // dialBridge connects to the process that started this one.
-func dialBridge(folder, node string) (*bridge, error) {
-	socket, err := shortPath(folder, "bridge")
+func dialBridge(directory, node string) (*bridge, error) {
+	socket, err := shortPath(directory, "bridge")
 	if err != nil {
 		return nil, fmt.Errorf("--bridge: %w", err)
 	}
@@ -110,9 +110,9 @@ func dialBridge(folder, node string) (*bridge, error) {
 	return b, nil
 }
 
-// shortPath names a file of a folder whatever the folder's length: a socket's own path has at most 107 bytes.
-func shortPath(folder, name string) (string, error) {
-	opened, err := os.Open(folder)
+// shortPath names a file of a directory whatever the directory's length: a socket's own path has at most 107 bytes.
+func shortPath(directory, name string) (string, error) {
+	opened, err := os.Open(directory)
 	if err != nil {
 		return "", err
 	}

@@ -20,7 +20,7 @@ func serveBridged(s settings) error {
 		return err
 	}
 	go b.listen()
-	go b.keepPulse(s.patience)
+	go b.keepPulse(s.timeout)
 	b.fail(runBridged(s, b))
 	return nil
 }

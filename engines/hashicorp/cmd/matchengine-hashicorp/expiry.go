@@ -41,7 +41,7 @@ func (c expiringConnection) Close() error {
 // expiringCredentials are those of the port.
 type expiringCredentials struct {
 	credentials.TransportCredentials
-	files *certificates.Folder
+	files *certificates.Directory
 }
 
 // ServerHandshake implements credentials.TransportCredentials.

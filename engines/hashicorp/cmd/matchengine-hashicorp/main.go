@@ -43,7 +43,7 @@ type settings struct {
 	electionTimeout   time.Duration
 	leaseTimeout      time.Duration
 	commitTimeout     time.Duration
-	patience          time.Duration
+	timeout           time.Duration
 }
 
 func (s settings) listenAddress() string {
@@ -58,17 +58,17 @@ func parse(arguments []string) (settings, error) {
 	flags := flag.NewFlagSet("matchengine-hashicorp", flag.ContinueOnError)
 	flags.StringVar(&s.raftID, "raft_id", "", "id of this node")
 	flags.StringVar(&s.address, "address", "localhost:50051", "host:port that peers are told")
-	flags.StringVar(&s.dataDir, "raft_data_dir", "data", "folder for log, votes and snapshots")
+	flags.StringVar(&s.dataDir, "raft_data_dir", "data", "directory for log, votes and snapshots")
 	flags.BoolVar(&s.bootstrap, "raft_bootstrap", false, "found a cluster with this node as its only voter")
 	flags.StringVar(&s.listen, "listen", "", "host:port to listen on, if it is not --address")
-	flags.StringVar(&s.tls, "tls", "", "folder with the node's certificate; without it, nothing is encrypted")
-	flags.StringVar(&s.bridge, "bridge", "", "folder with the sockets of the process that starts this one")
+	flags.StringVar(&s.tls, "tls", "", "directory with the node's certificate; without it, nothing is encrypted")
+	flags.StringVar(&s.bridge, "bridge", "", "directory with the sockets of the process that starts this one")
 	defaults := raft.DefaultConfig()
 	flags.DurationVar(&s.heartbeatTimeout, "heartbeat_timeout", defaults.HeartbeatTimeout, "HeartbeatTimeout of HashiCorp Raft")
 	flags.DurationVar(&s.electionTimeout, "election_timeout", defaults.ElectionTimeout, "its ElectionTimeout")
 	flags.DurationVar(&s.leaseTimeout, "leader_lease_timeout", defaults.LeaderLeaseTimeout, "its LeaderLeaseTimeout")
 	flags.DurationVar(&s.commitTimeout, "commit_timeout", defaults.CommitTimeout, "its CommitTimeout")
-	flags.DurationVar(&s.patience, "patience", 2*defaults.ElectionTimeout, "silence of that process after which a leader hands over")
+	flags.DurationVar(&s.timeout, "patience", 2*defaults.ElectionTimeout, "silence of that process after which a leader hands over")
 	flags.Uint64Var(&s.snapshotThreshold, "snapshot_threshold", 8192, "entries after which a snapshot is taken")
 	flags.Uint64Var(&s.trailingLogs, "trailing_logs", 10240, "entries that stay in the log behind a snapshot")
 	flags.Uint64Var(&s.connections, "connections", 4096, "most connections of clients and peers")

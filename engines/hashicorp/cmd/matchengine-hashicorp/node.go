@@ -40,8 +40,8 @@ const segmentBytes = 16 << 20
 
 // openWal opens a write-ahead log, which holds the stable store as well, and snapshots in files; stop hears of the
 // first error of either.
-func openWal(folder string, stop func(error)) (*stores, error) {
-	path := filepath.Join(folder, "wal")
+func openWal(directory string, stop func(error)) (*stores, error) {
+	path := filepath.Join(directory, "wal")
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
@@ -53,9 +53,9 @@ func openWal(folder string, stop func(error)) (*stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := openSnapshots(folder, os.Stderr, stop)
+	snapshots, err := openSnapshots(directory, os.Stderr, stop)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot store in %s: %w", folder, err)
+		return nil, fmt.Errorf("snapshot store in %s: %w", directory, err)
 	}
 	return &stores{cache, &stableStore{StableStore: log, stop: stop}, snapshots, []io.Closer{log}}, nil
 }

@@ -19,11 +19,11 @@ import (
 type peerCredentials struct {
 	// These tell gRPC what kind they are; without a name of their own, the address is passed to each handshake.
 	credentials.TransportCredentials
-	files *certificates.Folder
+	files *certificates.Directory
 	raft  *atomic.Pointer[raft.Raft]
 }
 
-func newPeerCredentials(files *certificates.Folder) peerCredentials {
+func newPeerCredentials(files *certificates.Directory) peerCredentials {
 	return peerCredentials{credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12}), files, &atomic.Pointer[raft.Raft]{}}
 }
 

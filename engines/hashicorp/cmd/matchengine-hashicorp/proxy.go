@@ -61,19 +61,19 @@ type proxy struct {
 	services *grpc.ClientConn
 }
 
-func newProxy(folder string) (*proxy, error) {
-	socket, err := shortPath(folder, "services")
+func newProxy(directory string) (*proxy, error) {
+	socket, err := shortPath(directory, "services")
 	if err != nil {
 		return nil, err
 	}
-	patience := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}
+	pauses := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}
 	services, err := grpc.NewClient("passthrough:///services",
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			var dialer net.Dialer
 			return dialer.DialContext(ctx, "unix", socket)
 		}),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: patience, MinConnectTimeout: time.Second}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: time.Second}),
 		grpc.WithInitialWindowSize(window),
 		grpc.WithInitialConnWindowSize(window),
 		// The address answers before the services do: a call that comes in between waits as long as its caller does.

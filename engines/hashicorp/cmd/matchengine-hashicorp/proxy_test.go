@@ -14,8 +14,8 @@ import (
 
 // A call that comes in before the services listen is answered once they do.
 func TestACallWaitsForTheServices(t *testing.T) {
-	folder := t.TempDir()
-	p, err := newProxy(folder)
+	directory := t.TempDir()
+	p, err := newProxy(directory)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestACallWaitsForTheServices(t *testing.T) {
 		t.Fatalf("did not wait: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
-	listener, err := net.Listen("unix", filepath.Join(folder, "services"))
+	listener, err := net.Listen("unix", filepath.Join(directory, "services"))
 	if err != nil {
 		t.Fatal(err)
 	}

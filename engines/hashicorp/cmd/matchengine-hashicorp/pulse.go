@@ -25,7 +25,7 @@ type pulse struct {
 	giveWay  func(silent time.Duration)
 	stop     func(error)
 
-	patience  int // rounds
+	timeout   int // rounds
 	asked     uint64
 	silent    int
 	writes    vigil
@@ -41,7 +41,7 @@ type vigil struct {
 
 // hangs is called once a round.
 func (v *vigil) hangs() bool {
-	act := v.acts.underWay()
+	act := v.acts.inFlight()
 	if act == 0 || act != v.act {
 		v.act, v.rounds = act, 0
 		return false
@@ -51,14 +51,14 @@ func (v *vigil) hangs() bool {
 }
 
 // keepPulse asks the other half without end whether it lives, which tells that one the same of this process.
-func (b *bridge) keepPulse(patience time.Duration) {
+func (b *bridge) keepPulse(timeout time.Duration) {
 	p := pulse{
 		ask:       func(ping uint64) { b.send(framePing, u64(ping)) },
 		answered:  b.hasAnswered,
 		leads:     b.leads,
 		giveWay:   b.giveWay,
 		stop:      b.fail,
-		patience:  max(2, int(patience/pulseEvery)),
+		timeout:   max(2, int(timeout/pulseEvery)),
 		writes:    vigil{acts: &syncTimes},
 		handovers: vigil{acts: &durations{}},
 	}
@@ -80,7 +80,7 @@ func (p *pulse) watchOtherHalf() {
 		return
 	}
 	p.silent++
-	if p.silent%p.patience == 0 && p.leads() && p.handovers.acts.underWay() == 0 {
+	if p.silent%p.timeout == 0 && p.leads() && p.handovers.acts.inFlight() == 0 {
 		go p.handOver(p.handovers.acts.begin(), time.Duration(p.silent)*pulseEvery)
 	}
 }

@@ -27,7 +27,7 @@ func newWatched() *watched {
 		leads:     func() bool { return w.leading },
 		giveWay:   func(silent time.Duration) { w.gaveWay <- silent },
 		stop:      func(err error) { w.stopped = err },
-		patience:  5,
+		timeout:   5,
 		writes:    vigil{acts: &w.finished},
 		handovers: vigil{acts: &durations{}},
 	}
@@ -54,7 +54,7 @@ func (w *watched) rounds(count int) {
 // gives is the silence after which it gave way, once it has.
 func (w *watched) gives() time.Duration {
 	silent := <-w.gaveWay
-	for w.handovers.acts.underWay() > 0 {
+	for w.handovers.acts.inFlight() > 0 {
 		runtime.Gosched()
 	}
 	return silent

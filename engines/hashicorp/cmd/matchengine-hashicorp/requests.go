@@ -48,7 +48,7 @@ func (b *bridge) queue(p proposal) error {
 	case b.proposals <- p:
 		return nil
 	default:
-		return fmt.Errorf("bridge: more than %d proposals are under way", proposalsQueued)
+		return fmt.Errorf("bridge: more than %d proposals are in flight", proposalsQueued)
 	}
 }
 

@@ -112,8 +112,8 @@ func (d *durations) add(since time.Time) {
 	d.seen++
 }
 
-// underWay is the number of the one that has begun and not ended, or 0.
-func (d *durations) underWay() uint64 {
+// inFlight is the number of the one that has begun and not ended, or 0.
+func (d *durations) inFlight() uint64 {
 	begun := d.begun.Load()
 	if d.ended.Load() >= begun {
 		return 0
@@ -140,8 +140,8 @@ type snapshotStore struct {
 	stop   func(error)
 }
 
-func openSnapshots(folder string, logs io.Writer, stop func(error)) (*snapshotStore, error) {
-	files, err := raft.NewFileSnapshotStore(folder, snapshotsKept, logs)
+func openSnapshots(directory string, logs io.Writer, stop func(error)) (*snapshotStore, error) {
+	files, err := raft.NewFileSnapshotStore(directory, snapshotsKept, logs)
 	if err != nil {
 		return nil, err
 	}

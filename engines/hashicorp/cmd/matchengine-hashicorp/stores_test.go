@@ -135,7 +135,7 @@ func TestAVoteThatCannotBeWrittenStopsTheNode(t *testing.T) {
 }
 
 func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
-	folder := t.TempDir()
+	directory := t.TempDir()
 	fail := func(err error) { t.Error(err) }
 	entries := func(from, to, term uint64) (logs []*raft.Log) {
 		for index := from; index <= to; index++ {
@@ -144,7 +144,7 @@ func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
 		return logs
 	}
 	for round := range uint64(3) {
-		kept, err := openWal(folder, fail)
+		kept, err := openWal(directory, fail)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
 		}
 		_ = kept.logs.StoreLogs(entries(first, 10, round+1))
 		_ = kept.closers[0].Close()
-		again, err := openWal(folder, fail)
+		again, err := openWal(directory, fail)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// window is the number of orders under way.
+	// window is the number of orders in flight.
 	window = 16
 	// silence is how long a node may owe an answer before the client looks for another leader.
 	silence = 5 * time.Second
-	// patience is how long the client tries without any progress.
-	patience = time.Minute
-	pause    = 20 * time.Millisecond
+	// timeout is how long the client tries without any progress.
+	timeout = time.Minute
+	pause   = 20 * time.Millisecond
 
 	statusOK          = 1
 	statusSequenceGap = 3
@@ -53,8 +53,8 @@ func (s *session) run(batches [][]byte, answered func(sequence int, answer []byt
 		if err == nil || errors.As(err, &end) {
 			return err
 		}
-		if time.Since(s.progress) > patience {
-			return fmt.Errorf("no progress for %v: %w", patience, err)
+		if time.Since(s.progress) > timeout {
+			return fmt.Errorf("no progress for %v: %w", timeout, err)
 		}
 		log.Printf("connects again: %v", err)
 		time.Sleep(pause)

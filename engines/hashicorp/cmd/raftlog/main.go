@@ -51,8 +51,8 @@ func main() {
 	}
 }
 
-func printSnapshot(folder string, output *json.Encoder) error {
-	store, err := raft.NewFileSnapshotStore(folder, 1, io.Discard)
+func printSnapshot(directory string, output *json.Encoder) error {
+	store, err := raft.NewFileSnapshotStore(directory, 1, io.Discard)
 	if err != nil {
 		return err
 	}
@@ -72,8 +72,8 @@ func printSnapshot(folder string, output *json.Encoder) error {
 	return output.Encode(line{meta.Index, meta.Term, "snapshot", hex.EncodeToString(state)})
 }
 
-func printLog(folder string, output *json.Encoder) error {
-	store, err := boltdb.NewBoltStore(filepath.Join(folder, "logs.dat"))
+func printLog(directory string, output *json.Encoder) error {
+	store, err := boltdb.NewBoltStore(filepath.Join(directory, "logs.dat"))
 	if err != nil {
 		return err
 	}

@@ -55,10 +55,10 @@ func parse(arguments []string) (settings, error) {
 	flags := flag.NewFlagSet("wordtracker", flag.ContinueOnError)
 	flags.StringVar(&s.raftID, "raft_id", "", "id of this node")
 	flags.StringVar(&s.address, "address", "localhost:50051", "host:port to listen on, which is what peers are told")
-	flags.StringVar(&s.dataDir, "raft_data_dir", "data", "folder that holds the node's own, DATA/ID")
+	flags.StringVar(&s.dataDir, "raft_data_dir", "data", "directory that holds the node's own, DATA/ID")
 	flags.BoolVar(&s.bootstrap, "raft_bootstrap", false, "found a cluster with this node as its only voter")
 	flags.StringVar(&s.audit, "audit", "", "file that gets a line for every applied command: index, term, hex of the data")
-	flags.StringVar(&s.tls, "tls", "", "folder with the node's certificate; without it, nothing is encrypted")
+	flags.StringVar(&s.tls, "tls", "", "directory with the node's certificate; without it, nothing is encrypted")
 	flags.DurationVar(&s.raft.HeartbeatTimeout, "heartbeat_timeout", s.raft.HeartbeatTimeout, "HeartbeatTimeout of HashiCorp Raft")
 	flags.DurationVar(&s.raft.ElectionTimeout, "election_timeout", s.raft.ElectionTimeout, "its ElectionTimeout")
 	flags.DurationVar(&s.raft.LeaderLeaseTimeout, "leader_lease_timeout", s.raft.LeaderLeaseTimeout, "its LeaderLeaseTimeout")
@@ -109,12 +109,12 @@ func serve(s settings) error {
 }
 
 // credentialsOf has the options of the server, and those with which peers are called.
-func credentialsOf(folder string) ([]grpc.ServerOption, []grpc.DialOption, error) {
-	if folder == "" {
+func credentialsOf(directory string) ([]grpc.ServerOption, []grpc.DialOption, error) {
+	if directory == "" {
 		// Deprecated since gRPC has a package for it, which the oldest versions lack.
 		return nil, []grpc.DialOption{grpc.WithInsecure()}, nil
 	}
-	files, err := certificates.Open(folder)
+	files, err := certificates.Open(directory)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--tls: %w", err)
 	}

@@ -26,21 +26,21 @@ type node struct {
 }
 
 // openNode starts Raft on what HashiCorp Raft's gRPC example has: a log and a stable store in boltdb, snapshots in files.
-func openNode(s settings, folder string, machine raft.FSM, dial []grpc.DialOption) (*node, error) {
-	if err := membership.Claim(folder); err != nil {
+func openNode(s settings, directory string, machine raft.FSM, dial []grpc.DialOption) (*node, error) {
+	if err := membership.Claim(directory); err != nil {
 		return nil, err
 	}
-	logs, err := boltdb.NewBoltStore(filepath.Join(folder, "logs.dat"))
+	logs, err := boltdb.NewBoltStore(filepath.Join(directory, "logs.dat"))
 	if err != nil {
-		return nil, fmt.Errorf("log store in %s: %w", folder, err)
+		return nil, fmt.Errorf("log store in %s: %w", directory, err)
 	}
-	stable, err := boltdb.NewBoltStore(filepath.Join(folder, "stable.dat"))
+	stable, err := boltdb.NewBoltStore(filepath.Join(directory, "stable.dat"))
 	if err != nil {
-		return nil, fmt.Errorf("stable store in %s: %w", folder, err)
+		return nil, fmt.Errorf("stable store in %s: %w", directory, err)
 	}
-	snapshots, err := raft.NewFileSnapshotStore(folder, snapshotsKept, os.Stderr)
+	snapshots, err := raft.NewFileSnapshotStore(directory, snapshotsKept, os.Stderr)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot store in %s: %w", folder, err)
+		return nil, fmt.Errorf("snapshot store in %s: %w", directory, err)
 	}
 	peers := transport.New(raft.ServerAddress(s.address), dial)
 	r, err := raft.NewRaft(s.raft, machine, logs, stable, snapshots, peers.Transport())

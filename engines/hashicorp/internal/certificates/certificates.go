@@ -1,4 +1,4 @@
-// Package certificates reads the folders that `matchengine cert` makes (docs/security.md), and those that it is given later
+// Package certificates reads the directories that `matchengine cert` makes (docs/security.md), and those that it is given later
 // in the same place.
 package certificates
 
@@ -26,8 +26,8 @@ const (
 	look    = time.Second
 )
 
-// Folder has one certificate, its key, and the authorities that are trusted.  New connections use the newest files.
-type Folder struct {
+// Directory has one certificate, its key, and the authorities that are trusted.  New connections use the newest files.
+type Directory struct {
 	path     string
 	mutex    sync.Mutex
 	current  files
@@ -43,16 +43,16 @@ type files struct {
 	end      time.Time
 }
 
-// Open reads the files in the folder.
-func Open(path string) (*Folder, error) {
-	f := &Folder{path: path, stamp: stamp(path), lookedAt: time.Now()}
+// Open reads the files in the directory.
+func Open(path string) (*Directory, error) {
+	f := &Directory{path: path, stamp: stamp(path), lookedAt: time.Now()}
 	var err error
 	f.current, err = read(path)
 	return f, err
 }
 
 // Server is for a port at which clients have to show a certificate.
-func (f *Folder) Server() *tls.Config {
+func (f *Directory) Server() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -71,7 +71,7 @@ func (f *Folder) Server() *tls.Config {
 }
 
 // Client is for connections to the node with this id, or to any node if it is "".
-func (f *Folder) Client(id string) *tls.Config {
+func (f *Directory) Client(id string) *tls.Config {
 	host := anyNode
 	if id != "" {
 		host = id + "." + anyNode
@@ -98,7 +98,7 @@ func (f *Folder) Client(id string) *tls.Config {
 }
 
 // End is when the certificate ends that new connections show.
-func (f *Folder) End() time.Time {
+func (f *Directory) End() time.Time {
 	return f.newest().end
 }
 
@@ -123,7 +123,7 @@ func NodeID(identity string) string {
 	return id
 }
 
-func (f *Folder) newest() files {
+func (f *Directory) newest() files {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
 	if time.Since(f.lookedAt) < look {

@@ -12,11 +12,11 @@ import (
 )
 
 // Claim makes the node's directory, and refuses one that a node of the other engine owns.
-func Claim(folder string) error {
-	if _, err := os.Stat(filepath.Join(folder, "node.json")); err == nil {
-		return fmt.Errorf("%s: the directory belongs to another engine (it has a node.json); choose an empty one", folder)
+func Claim(directory string) error {
+	if _, err := os.Stat(filepath.Join(directory, "node.json")); err == nil {
+		return fmt.Errorf("%s: the directory belongs to another engine (it has a node.json); choose an empty one", directory)
 	}
-	return os.MkdirAll(folder, 0o755)
+	return os.MkdirAll(directory, 0o755)
 }
 
 // Found makes the node the only voter of a new cluster; doing so again is not an error, so that the flag may stay in a start
