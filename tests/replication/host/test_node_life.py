@@ -310,6 +310,17 @@ def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_path: Pa
     run(scenario())
 
 
+def test_a_shutdown_before_the_start_does_nothing(tmp_path: Path, run: Run) -> None:
+    async def scenario() -> None:
+        early = node(tmp_path, Counter())
+        await early.shutdown(0)
+        assert not early.is_stopping
+        await (await led(early)).stop()
+        await early.wait_stopped()
+
+    run(scenario())
+
+
 def test_after_a_shutdown_the_services_answer_for_a_while(tmp_path: Path, run: Run) -> None:
     async def scenario() -> None:
         told: list[bool] = []

@@ -140,8 +140,9 @@ class Host:
 
     async def shutdown(self, linger_s: float) -> None:
         """Like :meth:`stop`, but the services run for another ``linger_s``; returns when Raft has ended."""
-        self._begin_to_stop(linger_s)
-        await self._left.wait()
+        if self.group.has_opened:
+            self._begin_to_stop(linger_s)
+            await self._left.wait()
 
     async def wait_stopped(self) -> None:
         """Return when the node has stopped; raises the error that stopped it, if one did."""
