@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 logger = logging.getLogger(__name__)
 
 _STATM: Final = "/proc/self/statm"
-#: Polls for which connections are ended before more are: their memory is free only when all their calls have ended.
+#: The polls of each step: the memory of a connection is free only when all its calls have ended.
 _POLLS: Final = 10
 
 
@@ -76,7 +76,7 @@ class MemoryLimit:
             logger.warning(text, {"own": used // 2**20, "most": self._max_bytes // 2**20})
 
     async def _shed(self, choose: Callable[[list[OpenConnection]], list[OpenConnection]]) -> bool:
-        """End the chosen connections, also when they come back; returns whether that has freed enough."""
+        """Choose connections anew at each poll, and end them; returns whether that has freed enough."""
         for _ in range(_POLLS):
             await asyncio.to_thread(_trim)
             if (used := resident_bytes()) <= self._threshold:

@@ -94,7 +94,7 @@ class OrderEntryPort:
             self.look(asyncio.get_running_loop().time())
 
     def look(self, now_s: float) -> None:
-        """Give up the connections that :mod:`ingress.connection_watch` finds, and end expired ones."""
+        """Give up the connections that their :class:`ConnectionWatchdog` finds, and end expired ones."""
         own = None if self._node.tls is None else self._node.tls.expired()
         for client in tuple(self._clients):
             if client.expiry and (own or client.expiry.has_passed):
