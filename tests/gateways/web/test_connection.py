@@ -20,8 +20,8 @@ from matchengine.gateways.web.signatures import payloads_of, sign
 class Socket:
     """A WebSocket that takes ``room`` messages, and then no more."""
 
-    def __init__(self, room, host="127.0.0.1"):
-        self.client = (host, 1)
+    def __init__(self, room):
+        self.client = ("127.0.0.1", 1)
         self.sent, self.closed, self.room = [], None, room
         self.gone, self.is_full = asyncio.Event(), asyncio.Event()
 
@@ -132,7 +132,7 @@ def test_a_client_that_has_gone_is_forgotten():
 
 def test_there_is_room_for_so_many_connections():
     async def use():
-        room, sockets = Room(2, 9), [Socket(room=1) for _ in range(4)]
+        room, sockets = Room(2), [Socket(room=1) for _ in range(4)]
         serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets[:3]]
         await asyncio.wait_for(serving[2], 10)
         assert [socket.closed for socket in sockets[:3]] == [None, None, (1013, "too many connections")]
@@ -142,16 +142,6 @@ def test_there_is_room_for_so_many_connections():
         await asyncio.wait_for(room.serve(Listener(sockets[3], Backlog())), 10)
         assert sockets[3].closed is None
         serving[1].cancel()
-
-    asyncio.run(use())
-
-
-def test_an_address_has_room_for_so_many_connections():
-    async def use():
-        room, sockets = Room(9, 1), [Socket(1, host) for host in ("127.0.0.1", "127.0.0.2", "127.0.0.1")]
-        serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets]
-        await asyncio.wait_for(serving[2], 10)
-        assert [socket.closed for socket in sockets] == [None, None, (1013, "too many connections")]
 
     asyncio.run(use())
 

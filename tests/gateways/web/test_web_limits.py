@@ -111,15 +111,17 @@ def ask_too_much(address):
     def connected(host):
         return closing(HTTPConnection(address, timeout=60, source_address=(host, 0)))
 
-    with connected("127.0.0.1") as first, connected("127.0.0.2") as other:
+    with connected("127.0.0.1") as first, connected("127.0.0.1") as second, connected("127.0.0.2") as other:
         assert (429, "1", b'{"code":-1003') in (get(first, "depth") for _ in range(50))
+        with pytest.raises(ConnectionError):
+            get(second, "ping")
         assert get(other, "ping") == (200, None, b"{}")
 
 
 def test_an_address_beyond_its_limits_keeps_no_other_one_away(tmp_path):
     async def use():
         (address,) = free_addresses(1)
-        limits = WebLimits(max_client_weight=1)
+        limits = WebLimits(max_client_weight=1, max_client_connections=1)
         async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys"), limits=limits), listen(address)):
             await asyncio.to_thread(ask_too_much, address)
 

@@ -76,7 +76,7 @@ def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request
 
 
 def _streams(gateway: WebGateway) -> list[BaseRoute]:
-    room = Room(MOST_SOCKETS, gateway.settings.limits.max_client_connections)
+    room = Room(MOST_SOCKETS)
 
     async def plain(socket: WebSocket) -> None:
         names = socket.path_params.get("names", "").split("/")

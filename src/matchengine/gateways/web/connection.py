@@ -147,26 +147,24 @@ class WebConnection(ABC):
 
 
 class Room:
-    """Serves at most ``most`` WebSockets at a time, and ``most_of_client`` of one address."""
+    """Serves at most ``most`` WebSockets at a time."""
 
-    def __init__(self, most: int, most_of_client: int) -> None:
+    def __init__(self, most: int) -> None:
         self._most = most
-        self._most_of_client = most_of_client
-        self._open = Counter[str]()
+        self._open = 0
 
     async def serve(self, connection: WebConnection) -> None:
         """Serve a connection, or refuse it."""
-        if self._open.total() >= self._most or self._open[connection.client] >= self._most_of_client:
+        if self._open >= self._most:
             await connection.refuse()
             return
-        place = Counter([connection.client])
-        self._open += place
+        self._open += 1
         try:
             # A server that stops cancels what still waits for the cluster, and would log that as a failure.
             with contextlib.suppress(asyncio.CancelledError):
                 await connection.serve()
         finally:
-            self._open -= place
+            self._open -= 1
 
 
 def parse_request(text: str) -> dict[str, Any]:

@@ -25,7 +25,7 @@ CLIENT_SHARE: Final = 8
 
 
 class WebLimits(NamedTuple):
-    """The weight of a client's requests in a second (0: any), requests in flight, and WebSockets of an address."""
+    """The weight of a client's requests in a second (0: any), requests in flight, and connections of an address."""
 
     max_client_weight: int = 200
     max_requests: int = 512

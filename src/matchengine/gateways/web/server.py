@@ -10,20 +10,19 @@ import socket
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 import uvicorn
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.application import make_application
+from matchengine.gateways.web.connection_limits import MOST_CONNECTIONS, ConnectionLimits, reporting_requests
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.replication.config import check_address
 from matchengine.util.bind_errors import bind_failure
 
 logger = logging.getLogger(__name__)
 
-#: Connections; further ones are answered with status 503.
-_MOST_CONNECTIONS: Final = 1000
 #: A WebSocket gets a ping so often, and has as long for the pong, in seconds.
 _PING_S: Final = 20.0
 _MAX_HEAD_BYTES: Final = 16 * 1024
@@ -79,13 +78,13 @@ def certificate_in(directory: str) -> ssl.SSLContext:
 def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
+    limits = ConnectionLimits(gateway.settings.limits.max_client_connections, certificate)
     return _Server(
         uvicorn.Config(
-            make_application(gateway),
+            reporting_requests(make_application(gateway)),
             loop="none",
-            http="h11",
-            ssl_context_factory=None if certificate is None else lambda _config, _default: certificate,
-            ws="websockets-sansio",
+            http=cast("type[asyncio.Protocol]", limits.http),
+            ws=cast("type[asyncio.Protocol]", limits.ws),
             ws_ping_interval=_PING_S,
             ws_ping_timeout=_PING_S,
             ws_max_size=_MAX_MESSAGE_BYTES,
@@ -95,7 +94,7 @@ def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
             access_log=False,
             proxy_headers=False,
             server_header=False,
-            limit_concurrency=_MOST_CONNECTIONS,
+            limit_concurrency=MOST_CONNECTIONS,
             h11_max_incomplete_event_size=_MAX_HEAD_BYTES,
             timeout_graceful_shutdown=_TIMEOUT_S,
         )

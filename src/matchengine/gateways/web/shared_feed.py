@@ -30,8 +30,6 @@ _LINGER_S: Final = 2.0
 #: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
 _LINGER_FACTOR: Final = 100
 
-#: Takes events at once; it must not block.
-
 
 class StreamEvents:
     """Events of one stream as JSON, encoded once for all subscribers.
@@ -51,6 +49,7 @@ class StreamEvents:
         return self._wrapped[opening]
 
 
+#: Takes events at once; it must not block.
 Subscriber: TypeAlias = Callable[[StreamEvents], None]
 
 P = ParamSpec("P")
