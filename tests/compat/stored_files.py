@@ -209,7 +209,7 @@ def archive(exchange):
     must(exchange.call("submit ACME buy 3 100.60 --id 40 --account 2"))
     must(exchange.call("archive ACME STEPS --dir archive --books --account 2 --once"))
     for name in ("trades/ACME", "trades/STEPS", "books/ACME", "reports/2"):
-        rows = parquet.read_table(exchange.folder / "archive" / name).drop_columns("time").to_pylist()
+        rows = parquet.read_table(exchange.directory / "archive" / name).drop_columns("time").to_pylist()
         yield name, json.loads(json.dumps(rows, default=str))
 
 
@@ -217,7 +217,7 @@ def key_file(exchange):
     """What two keys and a revoked one may see, also after the file has got another."""
     exchange.start_node("--id a --data-dir matchengine")
     exchange.start_web()
-    keys = json.loads((exchange.folder / "issued.json").read_text())
+    keys = json.loads((exchange.directory / "issued.json").read_text())
     for moment in ("as stored", "with a new key"):
         for key in keys:
             status, body = exchange.request("GET openOrders symbol=ACME", key)

@@ -20,6 +20,7 @@ def as_known_to(old, new):
 
 @pytest.mark.parametrize("kind", [pytest.param(kind, marks=pytest.mark.long if kind in LONG else ()) for kind in KINDS])
 @pytest.mark.parametrize("release", sorted(STORED.glob("*.tar.xz")), ids=lambda file: file.name.partition(".")[0])
+@pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # the stored settings name every option
 def test_stored_files_give_the_answers_of_their_release(release, kind, tmp_path, request):
     if "hashicorp" in kind:
         request.getfixturevalue("go_programs")

@@ -78,7 +78,7 @@ def _count_one_more(books):
 
 
 DAMAGE = [
-    ("a taker is in flight", lambda books: setattr(books, "taker", 1)),
+    ("a taker is under way", lambda books: setattr(books, "taker", 1)),
     ("a level's better link", _set("levels", "links", at=4 + BETTER, to=2)),
     ("a level's side", _set("levels", "links", at=12 + SIDE, to=2)),
     ("a level's sign", _set("levels", "key", at=7, to=50)),

@@ -418,7 +418,7 @@ async def journey(cluster, trader, before, *, leader_first):
 async def shut_out(cluster, old_program, before):
     """The older version is not added, and stops where it could not be asked: as a new member, and on its directory."""
     # Programs from before feature levels know envelopes of version 1 only.
-    last_words = f"this version executes up to {before}" if before != Levels() else "version 2"
+    last_words = f"executes up to {before}" if before != Levels() else "version 2"
     leader = await cluster.leader()
     addresses = free_addresses(2)
     asked = VersionedNode("asked", addresses[0], cluster.directory, old_program)

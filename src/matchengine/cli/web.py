@@ -52,7 +52,7 @@ def web(
     max_requests
         Requests in flight. Clients without a key have half of them together, and one client has an eighth.
     max_client_connections
-        WebSockets from one address.
+        Connections from one address.
     log
         Form of the log on stderr: `text`, or `json` for programs.
     log_level

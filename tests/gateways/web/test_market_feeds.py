@@ -52,7 +52,7 @@ def test_trades_that_come_again_count_once():
             yield pb.TradesResponse(trades=[trade(3)], sequence=5)
 
     async def use():
-        feed = TradeFeed(Reader(), None, MARKET)
+        feed = TradeFeed(Reader(), MARKET)
         events = followed(feed, "trade")
         with pytest.raises(NoLeaderError):
             await feed.follow()
@@ -71,7 +71,7 @@ def test_a_complete_candle_has_the_trades_that_come_late(monkeypatch):
         return pb.DepthResponse(sequence=2)
 
     async def use():
-        feed = TradeFeed(None, SimpleNamespace(depth=depth), MARKET)
+        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
         events = followed(feed, "kline_1m")
         feed._add([trade(1)])
         feed.advance(1)
@@ -95,7 +95,7 @@ def test_tickers_have_the_best_prices_and_do_not_wait_for_late_trades(monkeypatc
         return pb.DepthResponse(sequence=2, bids=[pb.Level(price="99", quantity="3")])
 
     async def use():
-        feed = TradeFeed(None, SimpleNamespace(depth=depth), MARKET)
+        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
         whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
         feed._add([trade(1)])
         ticking = asyncio.create_task(feed._tick())
@@ -113,7 +113,7 @@ def test_a_day_and_an_average_end_with_the_last_trade(monkeypatch):
         return pb.DepthResponse()
 
     async def use():
-        feed = TradeFeed(SimpleNamespace(depth=depth), None, MARKET)
+        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
         assert (await feed.day())["lastQty"] == "0"
         feed._add([trade(1, price="90")])
         assert (await feed.day())["lastQty"] == "5"
@@ -127,7 +127,7 @@ def test_each_candle_is_told_as_complete(monkeypatch):
     monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
 
     async def use():
-        feed = TradeFeed(None, None, MARKET)
+        feed = TradeFeed(None, MARKET)
         events = followed(feed, "kline_1s")
         feed._add([trade(1)])
         # Ticks come a little later than every second.
@@ -219,7 +219,7 @@ def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwh
     monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
 
     async def use():
-        feed = TradeFeed(None, None, MARKET)
+        feed = TradeFeed(None, MARKET)
         events = followed(feed, "lastTrades")
         telling = asyncio.create_task(feed._tell_last())
         for numbers in (range(1, 20), range(20, 101)):
@@ -234,6 +234,6 @@ def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwh
 
 
 def test_trades_that_come_together_count_for_their_own_seconds():
-    feed = TradeFeed(None, None, MARKET)
+    feed = TradeFeed(None, MARKET)
     feed._add([trade(number, START_MS + ms) for number, ms in enumerate((0, 999, 1000, 3000, 3001, 3999), 1)])
     assert [candle.trades for candle in feed.candles.latest("1s", START_MS + 3999, 4)] == [2, 1, 0, 3]
