@@ -13,9 +13,9 @@ from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
 #: Clients send much at once, and commands have to wait for an entry.
-gathering = like(steady, library_levels=(GROUPED_COMMANDS,), gathering=GroupLimits(), burst=40)
-slow = like(gathering, disk_latency=(20 * MS, 250 * MS))
-compressing = like(gathering, library_levels=(COMPRESSED_COMMANDS,), gathering=GroupLimits(large_bytes=200))
+grouping = like(steady, library_levels=(GROUPED_COMMANDS,), group_limits=GroupLimits(), burst=40)
+slow = like(grouping, disk_latency=(20 * MS, 250 * MS))
+compressing = like(grouping, library_levels=(COMPRESSED_COMMANDS,), group_limits=GroupLimits(large_bytes=200))
 
 GROUPED = (
     # --- the entry ---
@@ -24,37 +24,37 @@ GROUPED = (
                 "commands[place]": "commands[-1 - place]",
                 "self._begin(command, place)": "self._begin(command, len(commands) - 1 - place)",
                 "encode_answers(self._index, answers)": "encode_answers(self._index, answers[::-1])"}),
-            (F.SUCCESSION,), habits=gathering),
+            (F.SUCCESSION,), habits=grouping),
     Planted("a retry in the entry of its first attempt is executed again", "", "exactly once",
             around(SessionMachine, "_command", execute_again_at_once), (F.SUCCESSION, F.PAUSE), habits=slow, seed=3),
     Planted("gathered commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._grouped, {
                 "partial(self._command, entry)":
                 "lambda each, place: self._command(entry, msgspec.structs.replace(each, acknowledged=0), place)"}),
-            (F.SUCCESSION,), habits=gathering),
+            (F.SUCCESSION,), habits=grouping),
     # --- the leader ---
     Planted("answers are told in the order of their size", "", "acknowledged commands kept",
             edited(GroupedCommands._settle, {
                 "split_answers(outcome.result, len(sent))":
                 "sorted(split_answers(outcome.result, len(sent)), key=len)"}),
-            (F.SUCCESSION,), habits=gathering),
+            (F.SUCCESSION,), habits=grouping),
     Planted("a refused command shifts the answers of its entry", "", "acknowledged commands kept",
             edited(GroupedCommands._settle, {
                 "split_answers(outcome.result, len(sent))":
                 "sorted(split_answers(outcome.result, len(sent)), key=lambda answer: answer[1] != 1)"}),
             (F.SUCCESSION, F.PAUSE),
-            habits=like(gathering, session_limits=SessionLimits(answers_per_session=4))),
+            habits=like(grouping, session_limits=SessionLimits(answers_per_session=4))),
     Planted("commands that wait are forgotten when an entry fails", "", "bounded memory",
             edited(GroupedCommands._settle, {
                 "self._unanswered -= len(sent)":
                 "self._unanswered -= len(sent); isinstance(outcome, Failure) and self._waiting.clear()"}),
-            (F.SUCCESSION, F.TRANSFER), habits=gathering, seed=1),
+            (F.SUCCESSION, F.TRANSFER), habits=grouping, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
-            habits=like(gathering, gathering=GroupLimits(large_bytes=200))),
+            habits=like(grouping, group_limits=GroupLimits(large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
             edited(GroupedCommands.propose, {"level < GROUPED_COMMANDS": "False"}), (),
-            habits=like(gathering, library_levels=())),
+            habits=like(grouping, library_levels=())),
     # --- compressed commands ---
     Planted("commands are compressed before the feature level allows it", "", "progress",
             edited(GroupedCommands.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),

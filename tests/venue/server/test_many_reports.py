@@ -43,9 +43,10 @@ async def test_reports_take_more_time_if_one_subscriber_hears_of_few_orders(mark
             assert [len((await stream.read()).reports) for stream in streams] == [1] * name
         for stream in streams:
             stream.cancel()
-        exchange.send(*(order(name, Side.SELL, 1, 10_000, account=2) for name in (1, 2, 3)))
-        for after in (0, 1):
-            stream = stub.Reports(pb.ReportsRequest(account=2, after=after))
+        # An account for each, because the node may not yet know that the stream before has ended.
+        for account, after in ((2, 0), (3, 1)):
+            exchange.send(*(order(name, Side.SELL, 1, 10_000, account=account) for name in (1, 2, 3)))
+            stream = stub.Reports(pb.ReportsRequest(account=account, after=after))
             while not (await stream.read()).reports:
                 pass
             stream.cancel()

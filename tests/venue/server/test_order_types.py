@@ -173,11 +173,11 @@ async def test_a_guard_outlasts_a_call_that_fails(trading, monkeypatch, caplog):
 async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exchange_node, monkeypatch):
     looks = asyncio.Queue()
 
-    async def look(_):
+    async def sleep(_):
         looks.put_nowait(turn := asyncio.Event())
         await turn.wait()
 
-    monkeypatch.setattr(order_endings, "next_look", look)
+    monkeypatch.setattr(order_endings, "asyncio", SimpleNamespace(Event=asyncio.Event, sleep=sleep))
     async with trading() as (client, _):
         end = time.time_ns() + 10**12
         await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1, expire_time=end)

@@ -37,29 +37,27 @@ def arrival(node, count):
     return arrived
 
 
-async def take_both_entries(node, channel, requests):
-    """Send two commands in turns of their own; returns their calls."""
-    calls = []
-    for request in requests:
-        calls.append(MachineStub(channel).Apply(request))
-        await node.engine.wait_held(len(calls))
-    return calls
+async def put_in_flight(node, channel, request):
+    """Send a command, behind which the next ones wait; returns its call."""
+    call = MachineStub(channel).Apply(request)
+    await node.engine.wait_held(1)
+    return call
 
 
 async def test_unary_calls_and_streams_share_an_entry_and_each_command_gets_its_own_answer(node, serving):
     async with serving(node, machine_services) as channel:
-        requests = await first_commands(node, channel, 2, 6)
-        machine, arrived = MachineStub(channel), arrival(node, 6)
-        calls = [*await take_both_entries(node, channel, requests[:2]), machine.Apply(requests[2])]
-        streams = [machine.ApplyStream(iter([request])) for request in requests[3:]]
+        requests = await first_commands(node, channel, 2, 5)
+        machine, arrived = MachineStub(channel), arrival(node, 5)
+        calls = [await put_in_flight(node, channel, requests[0]), machine.Apply(requests[1])]
+        streams = [machine.ApplyStream(iter([request])) for request in requests[2:]]
         told = asyncio.gather(*calls, *(stream.read() for stream in streams))
         await arrived.wait()
         while node.engine.held:
             node.engine.release(1)
         answers = await told
-        assert [data[1] for data in node.engine.proposed] == [EnvelopeKind.COMMAND] * 2 + [EnvelopeKind.COMMANDS]
+        assert [data[1] for data in node.engine.proposed] == [EnvelopeKind.COMMAND, EnvelopeKind.COMMANDS]
         in_order = sorted(zip(answers, requests, strict=True), key=lambda each: (each[0].index, each[0].place))
-        assert [answer.place for answer, _ in in_order] == [0, 0, 0, 1, 2, 3]
+        assert [answer.place for answer, _ in in_order] == [0, 0, 1, 2, 3]
         total = 0
         for answer, request in in_order:
             total += int(request.command)
@@ -69,11 +67,11 @@ async def test_unary_calls_and_streams_share_an_entry_and_each_command_gets_its_
 async def test_the_failure_of_an_entry_ends_the_call_of_each_of_its_commands(node, serving, transport_failure):
     error, code, _ = transport_failure
     async with serving(node, machine_services) as channel:
-        requests, arrived = await first_commands(node, channel, 2, 5), arrival(node, 5)
-        calls = await take_both_entries(node, channel, requests[:2])
-        told = asyncio.gather(*calls, *map(MachineStub(channel).Apply, requests[2:]), return_exceptions=True)
+        requests, arrived = await first_commands(node, channel, 2, 4), arrival(node, 4)
+        first = await put_in_flight(node, channel, requests[0])
+        told = asyncio.gather(first, *map(MachineStub(channel).Apply, requests[1:]), return_exceptions=True)
         await arrived.wait()
-        node.engine.fail_after, node.engine.failure = 2, error
+        node.engine.fail_after, node.engine.failure = 1, error
         node.engine.release()
         failures = [each for each in await told if isinstance(each, grpc.aio.AioRpcError)]
         assert [failure.code() for failure in failures] == [code] * 3
