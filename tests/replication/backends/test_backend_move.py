@@ -9,7 +9,7 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.long]
 
 #: The founder and the second become HashiCorp Raft's, the third stays ours, and the first newcomer becomes ours again.
 JOURNEY = ("hashicorp", "hashicorp", "matchengine", "matchengine")
