@@ -188,6 +188,7 @@ MOVED: Final = {
     "matchengine.sessions.idle": "matchengine.replication.ingress.session_expiry",
     "matchengine.state_machine": "matchengine.replication.contracts.state_machine",
     "matchengine.storage": "matchengine.replication.storage",
+    "matchengine.storage.contracts": "matchengine.replication.contracts.storage",
     "matchengine.storage.peers_json": "matchengine.replication.storage.peers_file",
     "matchengine.storage.spare_files": "matchengine.replication.storage.files",
     "matchengine.testing.simulator.coverage": "matchengine.testing.simulator.campaign",

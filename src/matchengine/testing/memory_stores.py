@@ -11,22 +11,22 @@ from matchengine.replication.raft.types import SnapshotMeta
 
 
 class MemorySnapshots:
-    """A :class:`~matchengine.replication.storage.contracts.SnapshotStore` in a list, newest first."""
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` in a list, newest first."""
 
     def __init__(self, retain: int = 3) -> None:
         self._retain = retain
         self._kept: list[tuple[SnapshotMeta, bytes]] = []
 
     def create(self, meta: SnapshotMeta) -> MemorySink:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`."""
         return MemorySink(self, meta)
 
     def newest(self) -> SnapshotMeta | None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`."""
         return self._kept[0][0] if self._kept else None
 
     def open(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`."""
         for kept, data in self._kept:
             if (kept.term, kept.index) == (meta.term, meta.index):
                 return iter((data,) if data else ())
@@ -40,7 +40,7 @@ class MemorySnapshots:
 
 
 class MemorySink:
-    """A :class:`~matchengine.replication.storage.contracts.SnapshotSink` in a buffer."""
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotSink` in a buffer."""
 
     def __init__(self, store: MemorySnapshots, meta: SnapshotMeta) -> None:
         self._store = store
@@ -48,11 +48,11 @@ class MemorySink:
         self._data = bytearray()
 
     def write(self, chunk: bytes) -> None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`."""
         self._data += chunk
 
     def commit(self) -> SnapshotMeta:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`."""
         size = len(self._data)
         if self._meta.size not in (0, size):
             raise StorageError(f"the snapshot has {size} bytes, {self._meta.size} were announced")
@@ -61,5 +61,5 @@ class MemorySink:
         return meta
 
     def abort(self) -> None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`."""
         self._data.clear()

@@ -9,8 +9,8 @@ from typing import TypeAlias
 import pytest
 from logs import open_log
 
+from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Configuration, Entry, Server, SnapshotMeta
-from matchengine.replication.storage.contracts import SnapshotStore
 from matchengine.replication.storage.files import FileSystem, Fuse, OsFileSystem, make_directory
 from matchengine.replication.storage.log import SegmentedLog
 from matchengine.replication.storage.snapshots import SnapshotFiles

@@ -1,1 +1,1 @@
-"""What a node expects of a state machine and of a backend, and what they may expect of it."""
+"""What a node expects of a state machine, of a backend and of storage, and what they may expect of it."""

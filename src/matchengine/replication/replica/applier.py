@@ -25,11 +25,11 @@ from matchengine.replication.contracts.state_machine import (
     answers_of,
     bytes_to_copy,
 )
+from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
 from matchengine.replication.replica.contracts import Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
-from matchengine.replication.storage.contracts import SnapshotStore
 from matchengine.util.answers import Answer
 
 OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]

@@ -11,9 +11,9 @@ from itertools import islice
 from typing import Final
 
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, SnapshotMeta, Term
 from matchengine.replication.replica.applier import write_snapshot
-from matchengine.replication.storage.contracts import SnapshotStore
 
 _BATCH: Final = 1024
 #: Index of the first configuration of a new cluster.

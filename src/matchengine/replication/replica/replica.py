@@ -19,6 +19,7 @@ from matchengine.errors import (
 )
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle, refusal_error
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.messages import (
     Answered,
     Applied,
@@ -47,7 +48,6 @@ from matchengine.replication.raft.types import Entry, Index, Restored, Role, Ser
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.contracts import Clock, Disk, InboundCall, Network, Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
-from matchengine.replication.storage.contracts import SnapshotStore
 from matchengine.util.answers import Answer
 
 T = TypeVar("T")

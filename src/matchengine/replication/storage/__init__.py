@@ -1,1 +1,1 @@
-"""Log, stable state and snapshots on disk, behind the contracts in ``contracts.py``."""
+"""Log, stable state and snapshots on disk, behind the contracts in ``contracts/storage.py``."""

@@ -20,7 +20,7 @@ from types import TracebackType
 from typing import Final, Protocol
 
 from matchengine.errors import StorageError
-from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.contracts.storage import REJOIN
 
 TEMPORARY_SUFFIX = ".tmp"
 

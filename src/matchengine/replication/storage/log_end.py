@@ -23,8 +23,8 @@ from typing import Final
 from google_crc32c import extend
 
 from matchengine.errors import CorruptionError
+from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.types import Index, Term
-from matchengine.replication.storage.contracts import REJOIN
 from matchengine.replication.storage.files import FileSystem, read_file, replace_file, write_all
 
 FORMAT_VERSION = 1

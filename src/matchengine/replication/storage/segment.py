@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from matchengine.errors import CorruptionError
+from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.storage import frames
-from matchengine.replication.storage.contracts import REJOIN
 from matchengine.replication.storage.files import FileSystem, publish, reading, temporary_path, write_all
 
 SUFFIX = ".log"

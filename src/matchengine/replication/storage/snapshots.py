@@ -22,7 +22,7 @@ _logger = logging.getLogger(__name__)
 
 
 class SnapshotFiles:
-    """A :class:`~matchengine.replication.storage.contracts.SnapshotStore` in a directory.
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` in a directory.
 
     Files are named ``<term>-<index>-<sequence>.snap``.  The newest ``retain`` intact ones are kept.  Several threads
     may use the store at the same time, but only one thread each sink.
@@ -41,19 +41,19 @@ class SnapshotFiles:
         self._sequence = max((int(name.split("-")[2][:10]) for name in self._names), default=0)
 
     def create(self, meta: SnapshotMeta) -> FileSink:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`."""
         with self._lock:
             self._sequence += 1
             name = f"{meta.term:020d}-{meta.index:020d}-{self._sequence:010d}.snap"
         return FileSink(self, self._fs, self._directory / name, self._fuse, meta)
 
     def newest(self) -> SnapshotMeta | None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`; each file is read once only."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; each file is read once only."""
         with self._lock, self._fuse.guard(f"looking for the newest snapshot in {self._directory}"):
             return next((meta for name in self._names if (meta := self._verify(name)) is not None), None)
 
     def open(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotStore`; StorageError when there is none."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; StorageError when there is none."""
         prefix = f"{meta.term:020d}-{meta.index:020d}-"
         with self._lock:
             names = [name for name in self._names if name.startswith(prefix)]
@@ -108,7 +108,7 @@ class SnapshotFiles:
 
 
 class FileSink:
-    """A :class:`~matchengine.replication.storage.contracts.SnapshotSink` for one file."""
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotSink` for one file."""
 
     def __init__(self, store: SnapshotFiles, fs: FileSystem, path: Path, fuse: Fuse, meta: SnapshotMeta) -> None:
         self._store = store
@@ -121,13 +121,13 @@ class FileSink:
             self._writer = SnapshotWriter(fs, self._handle, meta)
 
     def write(self, chunk: bytes) -> None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`."""
         self._check_open()
         with self._fuse.guard(f"writing {self._path}"):
             self._writer.write(chunk)
 
     def commit(self) -> SnapshotMeta:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`.
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`.
 
         A size that differs from the announced one fails this snapshot, but not the storage: a peer may have stopped
         sending.
@@ -145,7 +145,7 @@ class FileSink:
         return meta
 
     def abort(self) -> None:
-        """See :class:`~matchengine.replication.storage.contracts.SnapshotSink`; does nothing after a commit."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotSink`; does nothing after a commit."""
         if self._handle is None:
             return
         with self._fuse.guard(f"removing {self._path}"):

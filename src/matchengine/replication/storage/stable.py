@@ -8,8 +8,8 @@ from pathlib import Path
 from google_crc32c import extend
 
 from matchengine.errors import CorruptionError
+from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.types import HardState
-from matchengine.replication.storage.contracts import REJOIN
 from matchengine.replication.storage.files import FileSystem, Fuse, read_file, replace_file
 
 FORMAT_VERSION = 1

@@ -9,9 +9,9 @@ from statistics import median
 import msgspec
 
 from matchengine.errors import CorruptionError, DataDirError, StorageError
+from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.ready import Write
 from matchengine.replication.raft.types import Entry, HardState, Index, Restored, SnapshotMeta
-from matchengine.replication.storage.contracts import REJOIN
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import FileSystem, Fuse, OsFileSystem
 from matchengine.replication.storage.log import FRAME_BODY_BYTES, SEGMENT_BYTES, SegmentedLog, is_absent, random_salt

@@ -11,14 +11,14 @@ from typing import Any, Final, TypeAlias, TypeVar
 import grpc
 from google.protobuf.message import DecodeError
 
+from matchengine.replication.contracts.storage import SnapshotSink
 from matchengine.replication.raft.messages import Response
 from matchengine.replication.raft.types import SnapshotMeta
-from matchengine.replication.storage.contracts import SnapshotSink
 from matchengine.replication.transport.wire import WireError
 
 T = TypeVar("T")
 
-#: Starts writing a snapshot; see :class:`~matchengine.replication.storage.contracts.SnapshotStore`.
+#: Starts writing a snapshot; see :class:`~matchengine.replication.contracts.storage.SnapshotStore`.
 CreateSink: TypeAlias = Callable[[SnapshotMeta], SnapshotSink]
 
 #: Bytes that are collected before they are written.

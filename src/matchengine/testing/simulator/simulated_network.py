@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from matchengine.errors import StoppedError, StorageError
+from matchengine.replication.contracts.storage import SnapshotSink
 from matchengine.replication.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
@@ -26,7 +27,6 @@ from matchengine.replication.raft.pace import WIDEST
 from matchengine.replication.raft.settings import Timing
 from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
-from matchengine.replication.storage.contracts import SnapshotSink
 from matchengine.replication.transport import wire
 from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import SimulatedHost

@@ -74,7 +74,7 @@ class SnapshotConnection:
 
 
 class BridgeSnapshots:
-    """A :class:`~matchengine.replication.storage.contracts.SnapshotStore` whose files belong to the Raft process.
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` whose files belong to the Raft process.
 
     ``captured`` is called on the loop when the machine has returned its snapshot.
     """

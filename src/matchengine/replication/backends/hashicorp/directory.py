@@ -9,7 +9,7 @@ from typing import Final
 from matchengine.errors import CorruptionError, DataDirInUseError, RecoveryError, StorageError
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import BackendName
-from matchengine.replication.storage.contracts import REJOIN
+from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.storage.data_dir import DataDir
 
 _ORPHAN_S: Final = 5.0
