@@ -79,19 +79,14 @@ async def streaming(peer, clock):
     return appender
 
 
-async def test_a_quiet_stream_has_a_timer_only_while_a_request_waits():
+async def test_an_idle_stream_stays_open_and_its_next_request_has_a_deadline():
     clock, peer = Clock(), Peer()
     appender = await streaming(peer, clock)
-    for now, keeps_timer in ((0.04, True), (0.44, False)):
-        clock.turn(now)
-        result = Result(appender, clock)
-        await peer.requests.get()
-        peer.answers.put_nowait(AppendEntriesResponse(1, 0, True))
-        await result.done
-        assert (clock.timer is not None) is keeps_timer
+    clock.turn(3 * DEADLINE_S)
     Result(appender, clock)
     await peer.requests.get()
-    clock.turn(11)
+    assert not peer.cancelled
+    clock.turn(4 * DEADLINE_S)
     assert peer.cancelled
     await appender.close()
 

@@ -24,8 +24,6 @@ from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 #: Limit for the queued requests to one peer; the core keeps fewer in flight.
 MAX_WAITING: Final = 128
-#: A stream is quiet if its answers are further apart than this, in seconds.
-_QUIET_S: Final = 0.1
 
 
 class Appender:
@@ -145,12 +143,8 @@ class Appender:
             raise WireError("an answer without a request")
         response = self._decode(self._sent[0].request, message)
         self._reachability.answered()
-        before, self._answered_at = self._answered_at, self._loop.time()
+        self._answered_at = self._loop.time()
         self._sent.popleft().answered(response)
-        # The timer would wake an idle process for nothing.  On a busy stream, one timer serves many requests.
-        if self._answered_at - before > _QUIET_S and self._deadline_timer is not None and self.idle:
-            self._deadline_timer.cancel()
-            self._deadline_timer = None
 
     def _give_up(self) -> None:
         waiting = [*self._sent, *self._unsent]
