@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from struct import Struct
 from typing import Final
 
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, answer_header, batch_header, unpack_answer, unpack_batch
+from matchengine.exchange.codec import answer_header, batch_header, unpack_answer, unpack_batch
+from matchengine.exchange.grants import unpack_grants
 from matchengine.exchange.layout import (
     KIND_GRANTS,
     KIND_ORDERS,
@@ -29,8 +29,6 @@ from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 
-#: The accounts behind the header of a grant or a revocation.
-_RANGE: Final = Struct("<II")
 _ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
 
 
@@ -79,15 +77,17 @@ class GrantedAccounts(Checker):
         """Learn from the next batch of the log, and find the commands that its sender may not send."""
         kind, (role, trader) = batch_header(batch).kind, self._senders[batch].split()
         if kind == KIND_GRANTS:
-            self._grant(batch[BATCH_HEADER_BYTES:])
+            self._grant(batch)
         elif role == "trader" and kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
             granted = self._granted[trader]
             yield from (at for at, command in enumerate(unpack_batch(batch)) if command.account not in granted)
 
-    def _grant(self, body: bytes) -> None:
-        is_grant, length = body[0], body[1]
-        granted = self._granted[body[2 : 2 + length].decode()]
-        for first, last in _RANGE.iter_unpack(body[2 + length :]):
+    def _grant(self, batch: bytes) -> None:
+        grants = unpack_grants(batch, batch_header(batch).count)
+        assert grants is not None
+        trader, ranges, is_grant = grants
+        granted = self._granted[trader]
+        for first, last in ranges:
             accounts = {account for account in _ACCOUNTS if first <= account <= last}
             if is_grant:
                 granted |= accounts
