@@ -10,7 +10,6 @@ from cyclopts import App
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
 from matchengine.cli.show import console, to_json
@@ -18,6 +17,7 @@ from matchengine.errors import RefusedError
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, AccountRange
 from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
 from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.client.admin import at_leader
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader

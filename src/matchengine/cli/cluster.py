@@ -11,14 +11,13 @@ from rich.table import Table
 
 from matchengine import compat
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from typing import Literal
 
 from cyclopts import App, CycloptsError, CycloptsPanel, MissingArgumentError
 
@@ -46,7 +47,7 @@ for _name, _place in {
     "trace": "trace:trace",
     "log": "raft_log:app",
     "session": "session:app",
-    "completion": "completion:completion",
+    "completion": "main:completion",
     "cert": "cert:app",
     "access": "access:app",
     "instrument": "instrument:app",
@@ -97,6 +98,25 @@ def import_commands() -> None:
     """Import all commands, for texts that are about each of them."""
     for name in app:
         _ = app[name]
+
+
+def completion(shell: Literal["bash", "zsh", "fish"]) -> int:
+    """Print the script with which a shell completes commands and options.
+
+    Example: `matchengine completion bash`
+
+    Write it to the file in which the shell looks for it: for bash `matchengine` in the directory
+    `~/.local/share/bash-completion/completions`, for zsh `_cyclopts_matchengine` in a directory of `$fpath`.
+
+    Parameters
+    ----------
+    shell
+        The shell that reads the script.
+
+    """
+    import_commands()
+    print(app.generate_completion(shell=shell))
+    return Exit.OK
 
 
 if __name__ == "__main__":

@@ -6,12 +6,11 @@ from cyclopts import App
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
-from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.joining import Joining
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.config import check_address, check_reachable

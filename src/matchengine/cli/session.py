@@ -8,11 +8,10 @@ from cyclopts import App
 from rich.table import Column, Table
 
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.util.printable import json_line
 
 Number: TypeAlias = Annotated[int, whole(0, 2**64 - 1, "NUMBER")]

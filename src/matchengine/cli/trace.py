@@ -8,11 +8,10 @@ from typing import Annotated
 from rich.table import Table
 
 from matchengine.cli.exits import Exit
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.v1.cluster_pb2 import TraceResponse
 
 

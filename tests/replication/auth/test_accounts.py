@@ -14,13 +14,13 @@ import pytest
 from library_nodes import TIMEOUT_S, TIMING
 
 from matchengine import ExchangeClient, ExchangeReader, RefusedError
-from matchengine.cli.leader_calls import at_leader
 from matchengine.cli.main import main as command_line
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role
+from matchengine.replication.client.admin import at_leader
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host.raft_node import RaftNode

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from matchengine.replication.backends.native.ticker import Ticker
+from matchengine.replication.backends.native.native_backend import Ticker
 
 TICK_S = 0.01
 

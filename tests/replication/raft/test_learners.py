@@ -6,8 +6,8 @@ import pytest
 from solo import Bench
 
 from matchengine.replication.raft import leadership
-from matchengine.replication.raft.commitment import committable
 from matchengine.replication.raft.proposals import Command
+from matchengine.replication.raft.quorum import committable
 from matchengine.replication.raft.raft import bootstrap
 from matchengine.replication.raft.types import Configuration, Server, Suffrage
 

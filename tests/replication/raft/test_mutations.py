@@ -10,7 +10,7 @@ from chaos import run_seed
 from scenarios import deposed_reader, figure_8, lost_vote, shrinking_minority, slow_leader
 
 from cluster import InvariantError
-from matchengine.replication.raft import candidacy, commitment, follower
+from matchengine.replication.raft import candidacy, follower, quorum
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.leadership import Leadership
 from matchengine.replication.raft.log import RaftLog
@@ -52,7 +52,7 @@ def _matched_too_far(self: Progress, index: int, request: object) -> bool:
 _matched = Progress.matched
 
 MUTATIONS: dict[str, Mutation] = {
-    "entries of older terms are committed by counting (5.4.2)": (commitment, "is_of_own_term", _always),
+    "entries of older terms are committed by counting (5.4.2)": (quorum, "is_of_own_term", _always),
     "a vote is not remembered (5.2)": (Core, "vote", _nothing),
     "a vote is answered before it is durable": (Writes, "number_of_vote", _zero),
     "term and vote are never written": (Writes, "save", _nothing),
@@ -62,7 +62,7 @@ MUTATIONS: dict[str, Mutation] = {
     "entries are acknowledged before they are durable": (Writes, "number_of_entry", _zero),
     "a leader counts itself before its own write": (Leadership, "_match", _match_unwritten),
     "one server is a majority in an election": (candidacy, "is_quorum", lambda agreeing, voters: bool(agreeing)),
-    "one server is a majority for commitment": (commitment, "reached_by_majority", max),
+    "one server is a majority for commitment": (quorum, "reached_by_majority", max),
     "a late write vouches for entries that replaced its own": (Writes, "truncate_from", _truncate_without_clipping),
     "a follower is credited with all that was sent": (Progress, "matched", _matched_too_far),
     "a truncation is not written": (Writes, "truncate_from", _nothing),

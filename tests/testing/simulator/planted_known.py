@@ -77,7 +77,7 @@ from matchengine.exchange import matching_engine as engine
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout
 from matchengine.replication.client.leader_search import LeaderSearch
-from matchengine.replication.raft import commitment, follower, raft, replication
+from matchengine.replication.raft import follower, quorum, raft, replication
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.install import Installer
 from matchengine.replication.raft.leadership import Leadership
@@ -109,7 +109,7 @@ KNOWN = (
     Planted("votes go to logs that are behind", "thesis 3.6.1", "leader completeness",
             replaced(RaftLog, "is_up_to_date", always), ELECTIONS),
     Planted("an earlier term's entry is committed by counting", "figure 8 of the paper", "real majorities",
-            replaced(commitment, "is_of_own_term", always), ELECTIONS),
+            replaced(quorum, "is_of_own_term", always), ELECTIONS),
     Planted("commit past the last new entry of an append", "seen in hashicorp/raft v1.7.1", "state-machine safety",
             several(replaced(replication, "_send_entries", send_the_whole_commit),
                     around(follower, "_receive_entries", commit_all_that_is_there)),

@@ -22,7 +22,6 @@ from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.leader_search import LeaderSearch
 from matchengine.replication.ingress.contracts import ReadSource
 from matchengine.replication.raft import follower, replication
-from matchengine.replication.raft.commitment import committable
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.follower import advance_commit
 from matchengine.replication.raft.install import Installer
@@ -36,7 +35,7 @@ from matchengine.replication.raft.messages import (
     SnapshotReceived,
 )
 from matchengine.replication.raft.progress import Progress
-from matchengine.replication.raft.quorum import majority
+from matchengine.replication.raft.quorum import committable, majority
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.ready import ReadReady, ReceiveSnapshot
 from matchengine.replication.raft.types import Entry, EntryType, HardState, SnapshotMeta

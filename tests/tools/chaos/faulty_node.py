@@ -12,7 +12,7 @@ import msgspec
 from matchengine.cli.main import main
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.raft import commitment, leadership
+from matchengine.replication.raft import leadership, quorum
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
 from matchengine.v1.exchange_pb2 import NewOrder, ReportsRequest
@@ -48,7 +48,7 @@ def _begin_too_early(self: ReportSource, request: ReportsRequest) -> AbstractAsy
 
 def _count(majority: Callable[[Sequence[int]], int]) -> None:
     """For entries and for reads."""
-    for module in (commitment, leadership):
+    for module in (quorum, leadership):
         module.reached_by_majority = majority
 
 

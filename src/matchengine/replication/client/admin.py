@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import TypeVar
 
 import grpc
 
@@ -12,7 +13,9 @@ from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeErr
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.grpc_calls import failure_text
-from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses, pause
+from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.client.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import (
@@ -29,6 +32,8 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.wire import raft_admin_pb2 as pb
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
+
+T = TypeVar("T")
 
 _CHANGE_S = 30.0
 _REFUSALS = (
@@ -242,3 +247,17 @@ def _upgrade_error(leader: str, error: grpc.aio.AioRpcError) -> MatchEngineError
     if error.code() in (grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED):
         return UnknownOutcomeError(f"the feature level may still be raised: {text}")
     return MatchEngineError(text)
+
+
+async def at_leader(addresses: str, tls: str, call: Callable[[Admin, str], Awaitable[T]]) -> T:
+    """The result of ``call(admin, leader_address)``; MatchEngineError if no leader is found or it does not answer."""
+    known, channels = parse_addresses(addresses), Channels(tls)
+    try:
+        with waiting(known, channels.cluster):
+            leader = await LeaderFinder(known, channels).find(TIMEOUT_S)
+        try:
+            return await call(Admin(channels), leader)
+        except grpc.aio.AioRpcError as error:
+            raise MatchEngineError(failure_text(leader, error)) from error
+    finally:
+        await channels.close()

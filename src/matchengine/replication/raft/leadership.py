@@ -11,10 +11,8 @@ from collections import deque
 from itertools import chain
 from typing import Final
 
-from matchengine.replication.raft.commitment import committable
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.core import Core
-from matchengine.replication.raft.lag import mark_spares
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.messages import (
     AppendEntries,
@@ -32,11 +30,11 @@ from matchengine.replication.raft.proposals import (
     RefusalReason,
     TransferLeadership,
 )
-from matchengine.replication.raft.quorum import is_quorum, majority, reached_by_majority
+from matchengine.replication.raft.quorum import committable, is_quorum, majority, reached_by_majority
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.ready import Accepted, Finished, ReadReady
 from matchengine.replication.raft.removed_servers import RemovedServers
-from matchengine.replication.raft.replication import asks_anew, is_due, replicate, send_heartbeat
+from matchengine.replication.raft.replication import asks_anew, is_due, mark_spares, replicate, send_heartbeat
 from matchengine.replication.raft.transfer import Transfer, best_target
 from matchengine.replication.raft.types import Entry, EntryType, Index, Server, ServerId
 

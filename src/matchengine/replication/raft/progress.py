@@ -93,7 +93,7 @@ class Progress:
         #: When the last append was sent, and how long after the one before.
         self.last_append = now
         self.append_gap = 0
-        #: Whether other voters are ahead and make a majority (see ``lag.py``).
+        #: Whether other voters are ahead and make a majority (see ``replication.py``).
         self.is_spare = False
         self.last_contact = now
         #: Whether a call failed since the last answer: then the time between two answers says nothing.

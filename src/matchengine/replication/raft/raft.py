@@ -15,7 +15,6 @@ from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.core import Core, Rng
 from matchengine.replication.raft.follower import receive_append
 from matchengine.replication.raft.install import Installer
-from matchengine.replication.raft.lag import apply_can_wait
 from matchengine.replication.raft.leadership import Leadership
 from matchengine.replication.raft.membership_rules import check_configuration
 from matchengine.replication.raft.messages import (
@@ -49,6 +48,7 @@ from matchengine.replication.raft.proposals import (
     TransferLeadership,
 )
 from matchengine.replication.raft.ready import Finished, Ready
+from matchengine.replication.raft.replication import apply_can_wait
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.status import Status, status_of
 from matchengine.replication.raft.terms import enter_if_newer, identified, may_hand_over

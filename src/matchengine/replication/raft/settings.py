@@ -72,7 +72,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: While so many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
     max_partial_requests: int = 1
     #: While small appends follow each other closely, work for which no commit waits is put off for up to so many ticks,
-    #: and then done together; ``lag.py`` lists it.  Entries of more bytes are never put off.
+    #: and then done together; ``replication.py`` lists it.  Entries of more bytes are never put off.
     max_lag_ticks: int = 0
     max_lag_bytes: int = 32 * 1024
     #: What ``propose`` accepts beyond the commit index.
