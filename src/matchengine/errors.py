@@ -50,7 +50,14 @@ class NothingNewError(RefusedError):
 
 
 class GapError(RefusedError):
-    """A feed cannot go on where it was: what came next is no longer known.  The text says how to begin again."""
+    """No node keeps what a feed or a query asks for.  The text says from when on the record is complete.
+
+    ``complete_since`` is that time, in nanoseconds since the epoch; 0 if the nodes do not tell it.
+    """
+
+    def __init__(self, text: str = "", complete_since: int = 0) -> None:
+        super().__init__(text)
+        self.complete_since = complete_since
 
 
 class RejectedError(MatchEngineError):

@@ -66,6 +66,13 @@ class SessionAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SESSION_ACTION_STORE: _ClassVar[SessionAction]
     SESSION_ACTION_FORGET: _ClassVar[SessionAction]
 
+class Liquidity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    LIQUIDITY_UNSPECIFIED: _ClassVar[Liquidity]
+    LIQUIDITY_MAKER: _ClassVar[Liquidity]
+    LIQUIDITY_TAKER: _ClassVar[Liquidity]
+    LIQUIDITY_AUCTION: _ClassVar[Liquidity]
+
 class UpdateAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     UPDATE_ACTION_UNSPECIFIED: _ClassVar[UpdateAction]
@@ -110,6 +117,10 @@ SESSION_ACTION_UNSPECIFIED: SessionAction
 SESSION_ACTION_CLAIM: SessionAction
 SESSION_ACTION_STORE: SessionAction
 SESSION_ACTION_FORGET: SessionAction
+LIQUIDITY_UNSPECIFIED: Liquidity
+LIQUIDITY_MAKER: Liquidity
+LIQUIDITY_TAKER: Liquidity
+LIQUIDITY_AUCTION: Liquidity
 UPDATE_ACTION_UNSPECIFIED: UpdateAction
 UPDATE_ACTION_ADDED: UpdateAction
 UPDATE_ACTION_DELETED: UpdateAction
@@ -419,7 +430,7 @@ class SubmitResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class Report(_message.Message):
-    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position")
+    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner")
     EXEC_TYPE_FIELD_NUMBER: _ClassVar[int]
     ORD_STATUS_FIELD_NUMBER: _ClassVar[int]
     SIDE_FIELD_NUMBER: _ClassVar[int]
@@ -443,6 +454,25 @@ class Report(_message.Message):
     ORIG_TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    ORDER_QTY_FIELD_NUMBER: _ClassVar[int]
+    ENTRY_TIME_FIELD_NUMBER: _ClassVar[int]
+    CUM_NOTIONAL_FIELD_NUMBER: _ClassVar[int]
+    AVG_PX_FIELD_NUMBER: _ClassVar[int]
+    FEE_FIELD_NUMBER: _ClassVar[int]
+    LIQUIDITY_FIELD_NUMBER: _ClassVar[int]
+    ORD_TYPE_FIELD_NUMBER: _ClassVar[int]
+    TIME_IN_FORCE_FIELD_NUMBER: _ClassVar[int]
+    STOP_PRICE_FIELD_NUMBER: _ClassVar[int]
+    DISPLAY_QUANTITY_FIELD_NUMBER: _ClassVar[int]
+    MIN_QUANTITY_FIELD_NUMBER: _ClassVar[int]
+    EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
+    POST_ONLY_FIELD_NUMBER: _ClassVar[int]
+    SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
+    TRAIL_FIELD_NUMBER: _ClassVar[int]
+    PEG_FIELD_NUMBER: _ClassVar[int]
+    PEG_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FLOATING_FIELD_NUMBER: _ClassVar[int]
+    PARTNER_FIELD_NUMBER: _ClassVar[int]
     exec_type: str
     ord_status: str
     side: Side
@@ -466,7 +496,26 @@ class Report(_message.Message):
     orig_text_id: str
     sequence: int
     position: str
-    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ...) -> None: ...
+    order_qty: str
+    entry_time: int
+    cum_notional: str
+    avg_px: str
+    fee: str
+    liquidity: Liquidity
+    ord_type: OrdType
+    time_in_force: TimeInForce
+    stop_price: str
+    display_quantity: str
+    min_quantity: str
+    expire_time: int
+    post_only: bool
+    self_trade: SelfTrade
+    trail: str
+    peg: Peg
+    peg_offset: str
+    floating: bool
+    partner: int
+    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ..., order_qty: _Optional[str] = ..., entry_time: _Optional[int] = ..., cum_notional: _Optional[str] = ..., avg_px: _Optional[str] = ..., fee: _Optional[str] = ..., liquidity: _Optional[_Union[Liquidity, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner: _Optional[int] = ...) -> None: ...
 
 class AddInstrumentRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "tick_size", "lot_size")
@@ -836,7 +885,7 @@ class OrderRequest(_message.Message):
     def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
-    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id")
+    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report")
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
@@ -860,6 +909,7 @@ class OrderResponse(_message.Message):
     TRAIL_FIELD_NUMBER: _ClassVar[int]
     SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
     PARTNER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_REPORT_FIELD_NUMBER: _ClassVar[int]
     found: bool
     order_id: int
     account: int
@@ -883,7 +933,8 @@ class OrderResponse(_message.Message):
     trail: str
     self_trade: SelfTrade
     partner_order_id: int
-    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ...) -> None: ...
+    last_report: Report
+    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
     __slots__ = ("account", "after_order_id", "trader")
@@ -1048,35 +1099,39 @@ class Trade(_message.Message):
     def __init__(self, trade_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., taker_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class TradesResponse(_message.Message):
-    __slots__ = ("sequence", "gap", "more", "trades", "packed", "instrument")
+    __slots__ = ("sequence", "gap", "more", "trades", "packed", "instrument", "complete_since")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     TRADES_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     gap: bool
     more: bool
     trades: _containers.RepeatedCompositeFieldContainer[Trade]
     packed: bytes
     instrument: Instrument
-    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., more: _Optional[bool] = ..., trades: _Optional[_Iterable[_Union[Trade, _Mapping]]] = ..., packed: _Optional[bytes] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ...) -> None: ...
+    complete_since: int
+    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., more: _Optional[bool] = ..., trades: _Optional[_Iterable[_Union[Trade, _Mapping]]] = ..., packed: _Optional[bytes] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class ReportsRequest(_message.Message):
-    __slots__ = ("account", "after", "packed", "trader")
+    __slots__ = ("account", "after", "packed", "trader", "full")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
     account: int
     after: int
     packed: bool
     trader: str
-    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ..., trader: _Optional[str] = ...) -> None: ...
+    full: bool
+    def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ..., trader: _Optional[str] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class PackedReports(_message.Message):
-    __slots__ = ("parts", "instruments", "texts", "positions")
+    __slots__ = ("parts", "instruments", "texts", "positions", "full")
     class Part(_message.Message):
         __slots__ = ("index", "exchange_time", "records")
         INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -1104,25 +1159,29 @@ class PackedReports(_message.Message):
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     TEXTS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
     parts: _containers.RepeatedCompositeFieldContainer[PackedReports.Part]
     instruments: _containers.RepeatedCompositeFieldContainer[Instrument]
     texts: _containers.ScalarMap[int, str]
     positions: _containers.ScalarMap[int, str]
-    def __init__(self, parts: _Optional[_Iterable[_Union[PackedReports.Part, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., texts: _Optional[_Mapping[int, str]] = ..., positions: _Optional[_Mapping[int, str]] = ...) -> None: ...
+    full: bytes
+    def __init__(self, parts: _Optional[_Iterable[_Union[PackedReports.Part, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., texts: _Optional[_Mapping[int, str]] = ..., positions: _Optional[_Mapping[int, str]] = ..., full: _Optional[bytes] = ...) -> None: ...
 
 class ReportsResponse(_message.Message):
-    __slots__ = ("sequence", "gap", "reports", "positions", "packed")
+    __slots__ = ("sequence", "gap", "reports", "positions", "packed", "complete_since")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     gap: bool
     reports: _containers.RepeatedCompositeFieldContainer[Report]
     positions: _containers.RepeatedCompositeFieldContainer[Position]
     packed: PackedReports
-    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ...) -> None: ...
+    complete_since: int
+    def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class ManyReportsRequest(_message.Message):
     __slots__ = ("number", "begin")
@@ -1162,18 +1221,20 @@ class ExecutionsRequest(_message.Message):
     def __init__(self, account: _Optional[int] = ..., first: _Optional[int] = ..., limit: _Optional[int] = ..., all: _Optional[bool] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class ExecutionsResponse(_message.Message):
-    __slots__ = ("reports", "next", "more", "known_from", "index")
+    __slots__ = ("reports", "next", "more", "known_from", "index", "complete_since")
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FROM_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     reports: _containers.RepeatedCompositeFieldContainer[Report]
     next: int
     more: bool
     known_from: int
     index: int
-    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., next: _Optional[int] = ..., more: _Optional[bool] = ..., known_from: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    complete_since: int
+    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., next: _Optional[int] = ..., more: _Optional[bool] = ..., known_from: _Optional[int] = ..., index: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class PartiesRequest(_message.Message):
     __slots__ = ("trade_id",)
@@ -1182,9 +1243,11 @@ class PartiesRequest(_message.Message):
     def __init__(self, trade_id: _Optional[int] = ...) -> None: ...
 
 class PartiesResponse(_message.Message):
-    __slots__ = ("reports", "index")
+    __slots__ = ("reports", "index", "complete_since")
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     reports: _containers.RepeatedCompositeFieldContainer[Report]
     index: int
-    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+    complete_since: int
+    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., index: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...

@@ -1,0 +1,222 @@
+from matchengine.v1 import exchange_pb2 as _exchange_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Paging(_message.Message):
+    __slots__ = ("limit", "after", "newest")
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_FIELD_NUMBER: _ClassVar[int]
+    limit: int
+    after: bytes
+    newest: bool
+    def __init__(self, limit: _Optional[int] = ..., after: _Optional[bytes] = ..., newest: _Optional[bool] = ...) -> None: ...
+
+class ReportQuery(_message.Message):
+    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging")
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
+    ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_FIELD_NUMBER: _ClassVar[int]
+    ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    EXECUTIONS_FIELD_NUMBER: _ClassVar[int]
+    PAGING_FIELD_NUMBER: _ClassVar[int]
+    account: int
+    trader: str
+    all_accounts: bool
+    symbol: str
+    from_time: int
+    to_time: int
+    order_id: int
+    client_id: str
+    first_order_id: int
+    first_trade_id: int
+    executions: bool
+    paging: Paging
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+
+class ReportPage(_message.Message):
+    __slots__ = ("reports", "next", "more", "complete_since", "index")
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    reports: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Report]
+    next: bytes
+    more: bool
+    complete_since: int
+    index: int
+    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+
+class TradeQuery(_message.Message):
+    __slots__ = ("symbol", "from_time", "to_time", "first_trade_id", "paging")
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_FIELD_NUMBER: _ClassVar[int]
+    FIRST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    PAGING_FIELD_NUMBER: _ClassVar[int]
+    symbol: str
+    from_time: int
+    to_time: int
+    first_trade_id: int
+    paging: Paging
+    def __init__(self, symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+
+class TradePage(_message.Message):
+    __slots__ = ("trades", "next", "more", "complete_since", "index")
+    TRADES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    trades: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Trade]
+    next: bytes
+    more: bool
+    complete_since: int
+    index: int
+    def __init__(self, trades: _Optional[_Iterable[_Union[_exchange_pb2.Trade, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+
+class CandleQuery(_message.Message):
+    __slots__ = ("symbol", "from_time", "to_time", "interval", "origin", "paging")
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_FIELD_NUMBER: _ClassVar[int]
+    INTERVAL_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    PAGING_FIELD_NUMBER: _ClassVar[int]
+    symbol: str
+    from_time: int
+    to_time: int
+    interval: int
+    origin: int
+    paging: Paging
+    def __init__(self, symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., interval: _Optional[int] = ..., origin: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+
+class Candle(_message.Message):
+    __slots__ = ("time", "open", "high", "low", "close", "volume", "notional", "trades", "first_trade_id", "last_trade_id", "taker_buy_volume", "taker_buy_notional")
+    TIME_FIELD_NUMBER: _ClassVar[int]
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    CLOSE_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    NOTIONAL_FIELD_NUMBER: _ClassVar[int]
+    TRADES_FIELD_NUMBER: _ClassVar[int]
+    FIRST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    TAKER_BUY_VOLUME_FIELD_NUMBER: _ClassVar[int]
+    TAKER_BUY_NOTIONAL_FIELD_NUMBER: _ClassVar[int]
+    time: int
+    open: str
+    high: str
+    low: str
+    close: str
+    volume: str
+    notional: str
+    trades: int
+    first_trade_id: int
+    last_trade_id: int
+    taker_buy_volume: str
+    taker_buy_notional: str
+    def __init__(self, time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., close: _Optional[str] = ..., volume: _Optional[str] = ..., notional: _Optional[str] = ..., trades: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., last_trade_id: _Optional[int] = ..., taker_buy_volume: _Optional[str] = ..., taker_buy_notional: _Optional[str] = ...) -> None: ...
+
+class CandlePage(_message.Message):
+    __slots__ = ("candles", "next", "more", "complete_since", "index")
+    CANDLES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    candles: _containers.RepeatedCompositeFieldContainer[Candle]
+    next: bytes
+    more: bool
+    complete_since: int
+    index: int
+    def __init__(self, candles: _Optional[_Iterable[_Union[Candle, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+
+class BatchesRequest(_message.Message):
+    __slots__ = ("after", "until", "commands", "reports", "updates")
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    UPDATES_FIELD_NUMBER: _ClassVar[int]
+    after: int
+    until: int
+    commands: bool
+    reports: bool
+    updates: bool
+    def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ..., commands: _Optional[bool] = ..., reports: _Optional[bool] = ..., updates: _Optional[bool] = ...) -> None: ...
+
+class JournalBatch(_message.Message):
+    __slots__ = ("index", "exchange_time", "command", "level", "appended_at", "client", "reports", "updates", "more")
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    APPENDED_AT_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    UPDATES_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    exchange_time: int
+    command: bytes
+    level: int
+    appended_at: int
+    client: str
+    reports: bytes
+    updates: bytes
+    more: bool
+    def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., command: _Optional[bytes] = ..., level: _Optional[int] = ..., appended_at: _Optional[int] = ..., client: _Optional[str] = ..., reports: _Optional[bytes] = ..., updates: _Optional[bytes] = ..., more: _Optional[bool] = ...) -> None: ...
+
+class BatchesResponse(_message.Message):
+    __slots__ = ("batches", "index", "instruments", "complete_since")
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    batches: _containers.RepeatedCompositeFieldContainer[JournalBatch]
+    index: int
+    instruments: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Instrument]
+    complete_since: int
+    def __init__(self, batches: _Optional[_Iterable[_Union[JournalBatch, _Mapping]]] = ..., index: _Optional[int] = ..., instruments: _Optional[_Iterable[_Union[_exchange_pb2.Instrument, _Mapping]]] = ..., complete_since: _Optional[int] = ...) -> None: ...
+
+class JournalStatusRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class IndexRange(_message.Message):
+    __slots__ = ("after", "until")
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    after: int
+    until: int
+    def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
+
+class JournalStatus(_message.Message):
+    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes")
+    COMPLETE_AFTER_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    complete_after: int
+    complete_since: int
+    missing: _containers.RepeatedCompositeFieldContainer[IndexRange]
+    durable: int
+    index: int
+    bytes: int
+    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
