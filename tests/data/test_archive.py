@@ -74,7 +74,7 @@ def archive(fs, feed, most_rows=25, on_progress=lambda _: None):
 def found(fs):
     """The ids in the files, in order of their names, which readers see."""
     names = [path for path, _ in fs.files() if path.parent == DIRECTORY and not path.name.startswith(".")]
-    tables = {path.name: pq.read_table(io.BytesIO(fs.peek(path))) for path in names}
+    tables = {path.name: pq.ParquetFile(io.BytesIO(fs.peek(path))).read(use_threads=False) for path in names}
     return {name: table["trade_id"].to_pylist() for name, table in tables.items()}
 
 
@@ -98,7 +98,8 @@ def test_a_day_with_many_rows_has_more_files():
     assert max(map(len, found(fs).values())) <= 24
 
 
-@pytest.mark.parametrize("loses_power", [False, True])
+@pytest.mark.long(every=2)
+@pytest.mark.parametrize("loses_power", [True, False])
 def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
     for step in count(1):
         fs, calls, told = SimulatedFileSystem(), count(1), [0]
@@ -126,6 +127,7 @@ def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
     assert step > 40
 
 
+@pytest.mark.long
 def test_a_call_that_fails_once_neither_loses_nor_doubles_a_row():
     """The archive ends, as with a full disk, but its process goes on and could write again."""
     for step in count(1):

@@ -154,6 +154,7 @@ def test_the_readme_and_the_example_show_the_same_counter():
     assert (ROOT / "examples" / "counter.py").read_text().partition("\n\n")[2] == counter
 
 
+@pytest.mark.long
 def test_the_programs_have_no_type_error(directory):
     command = [sys.executable, "-m", "mypy", "--strict", "--python-executable", PYTHON, *FILES]
     environment = {**os.environ, "MYPYPATH": SOURCES}

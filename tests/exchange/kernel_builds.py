@@ -47,4 +47,5 @@ if os.environ.get("MATCHENGINE_REQUIRE_COMPILED") == "1" and not IS_COMPILED:
     raise RuntimeError("the kernel is not compiled; MATCHENGINE_REQUIRE_COMPILED asks for it")
 
 #: Every build that there is; where the kernel is not compiled, both names would mean the same.
-BUILDS = {"plain": PLAIN[ENGINE].MatchingEngine} | ({"compiled": MatchingEngine} if IS_COMPILED else {})
+#: The one that nodes use is first: of some long tests, a brief run has only the first case.
+BUILDS = ({"compiled": MatchingEngine} if IS_COMPILED else {}) | {"plain": PLAIN[ENGINE].MatchingEngine}

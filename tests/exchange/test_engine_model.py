@@ -204,6 +204,7 @@ def _steps(engine, packed, work):
     return b"".join(chunks)
 
 
+@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(st.one_of(new_orders, amends, commands), min_size=20, max_size=120), st.data())
 @settings(max_examples=60)
@@ -225,6 +226,7 @@ def test_engine_equals_reference_batch_by_batch(build, records, data):
     assert engine.state_hash() == reference.state_hash()
 
 
+@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(whole_commands, max_size=80), st.data())
 @settings(max_examples=60)
@@ -241,6 +243,7 @@ def test_state_hash_and_reports_do_not_depend_on_batches(build, records, data):
     assert one.state_hash() == many.state_hash()
 
 
+@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(commands, max_size=60), st.lists(commands, max_size=40), st.integers(1, 70))
 @settings(max_examples=60)
@@ -305,6 +308,7 @@ almost_batches = st.builds(
 )
 
 
+@pytest.mark.long(every=2)
 @every_build
 @given(st.one_of(st.binary(max_size=300), almost_batches), st.integers(-(2**70), 2**70))
 @example(b"", 0)

@@ -32,6 +32,7 @@ def allocator(tmp_path_factory):
     return library
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("build", BUILDS)
 def test_a_failed_allocation_is_never_followed_by_a_wrong_answer(build, allocator):
     done = subprocess.run(

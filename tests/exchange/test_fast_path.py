@@ -29,6 +29,7 @@ def test_the_uncompiled_kernel_tells_the_same(seed):
     assert compare_builds(seed, BUILDS["plain"], batches=12)["commands"] > 50
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("seed", range(4))
 def test_the_reference_book_tells_the_same(seed, monkeypatch):
     flow, counts = PlainFlow(random.Random(seed)), Counter()

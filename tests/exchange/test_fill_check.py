@@ -65,6 +65,7 @@ def random_demand(chance, name):
     return batch(terms(least=least) + new(name, BUY, quantity, price, tif=pick((GTC, IOC)), flags=flags)), least
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("level", [3, 4])
 @every_build
 def test_what_was_demanded_trades_or_nothing_does(build, level):

@@ -27,6 +27,7 @@ def _answers(engine, workload, size):
         yield RecordedAnswer(start, engine.execute(workload.batch(start, end), 0))
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("name", HASHES)
 def test_recorded_streams(shared_data, name):
     recording = flash.load_flash(shared_data / "flash" / f"{name}.bin.xz")

@@ -160,6 +160,7 @@ def _random_listing(chance, symbol):
     return instrument_batch(symbol, reserved=chance.choice((1, 1, 1, 1, 2)), **sizes)
 
 
+@pytest.mark.long(every=6)
 @every_build
 @pytest.mark.parametrize("seed", range(6))
 def test_instruments_change_as_in_the_reference(build, seed):

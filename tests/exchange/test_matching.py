@@ -354,6 +354,7 @@ def test_icebergs_of_level_1_stay_but_do_not_grow(engine_class):
     assert lines(engine, replace(1, 299, 101)) == ["REPLACED NEW #1 leaves=299 cum=0"]
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
 def test_at_most_a_thousand_orders_share_another_one(engine_class):
     """They stay in the book, so that every order of a batch could trade with all of them."""

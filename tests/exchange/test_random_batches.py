@@ -14,12 +14,14 @@ every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 EXTREMES = (1, 2, 3, 7, MAX_INT64 // 3, MAX_INT64 // 2, MAX_INT64 // 2 + 1, MAX_INT64 - 1, MAX_INT64)
 
 
+@pytest.mark.long(every=8)
 @pytest.mark.parametrize("seed", range(8))
 @every_build
 def test_random_batches_equal_the_reference(build, seed):
     compare(build, seed, 40)
 
 
+@pytest.mark.long(every=8)
 @pytest.mark.parametrize("seed", range(8))
 @every_build
 def test_orders_that_nobody_sees_equal_the_reference(build, seed, monkeypatch):
@@ -27,6 +29,7 @@ def test_orders_that_nobody_sees_equal_the_reference(build, seed, monkeypatch):
     compare(build, seed, 40)
 
 
+@pytest.mark.long(every=8)
 @pytest.mark.parametrize("seed", range(8))
 @every_build
 def test_bands_and_stops_among_far_prices_equal_the_reference(build, seed, monkeypatch):
@@ -35,6 +38,7 @@ def test_bands_and_stops_among_far_prices_equal_the_reference(build, seed, monke
     compare(build, seed, 40)
 
 
+@pytest.mark.long(every=6)
 @pytest.mark.parametrize("seed", range(6))
 @every_build
 def test_largest_amounts_among_far_prices_equal_the_reference(build, seed, monkeypatch):
@@ -43,6 +47,7 @@ def test_largest_amounts_among_far_prices_equal_the_reference(build, seed, monke
     compare(build, seed, 40, level=5, raised_after=5 * seed)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("name", ["random_batch", "random_unseen_batch"])
 @pytest.mark.parametrize("seed", range(3))
 @every_build
@@ -51,6 +56,7 @@ def test_random_batches_at_the_released_level_equal_the_reference(build, seed, n
     compare(build, seed, 40, level=4)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("level", [3, 4])
 @pytest.mark.parametrize("seed", range(3))
 @every_build
@@ -58,6 +64,7 @@ def test_random_batches_behind_a_new_level_equal_the_reference(build, seed, leve
     compare(build, seed, 40, level, raised_after=15)
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("numbers", [("QUANTITIES",), ("PRICES",), ("PRICES", "QUANTITIES")], ids="-".join)
 @pytest.mark.parametrize("seed", range(3))
 @every_build

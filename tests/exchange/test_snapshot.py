@@ -257,6 +257,7 @@ def test_a_cancellation_adds_no_account_beyond_the_limit(engine_class):
     assert told == ["NONE", "TOO_MANY_ACCOUNTS", "NONE"]
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("engine_class", CROWDED)
 def test_accounts_that_level_1_has_let_in_beyond_the_limit_only_cancel(engine_class):
     """Positions have no room for them: they would be those of the first accounts."""
@@ -308,10 +309,10 @@ def test_chunks_are_small():
     assert copy.state_hash() == engine.state_hash()
 
 
-@pytest.mark.parametrize("length", range(len(SMALL)))
-def test_a_snapshot_cut_short_is_refused(length):
-    with pytest.raises(ValueError, match="snapshot: "):
-        _restore(SMALL[:length])
+def test_a_snapshot_cut_short_is_refused():
+    for length in range(len(SMALL)):
+        with pytest.raises(ValueError, match="snapshot: "):
+            _restore(SMALL[:length])
 
 
 DAMAGE = {

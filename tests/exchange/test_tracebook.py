@@ -41,6 +41,7 @@ def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
     } == DIFFERENCES
 
 
+@pytest.mark.long(every=CAMPAIGNS)
 @pytest.mark.parametrize("seed", range(CAMPAIGNS))
 @pytest.mark.parametrize("profile", campaign_profile_names())
 def test_generated_traces(profile, seed):

@@ -34,6 +34,12 @@ def _quiet(caplog):
     caplog.set_level(logging.ERROR, "matchengine")
 
 
+def check_also_repaired(decoder, data):
+    decoder.check(data)
+    if (repaired := decoder.repair(data)) != data:
+        decoder.check(repaired)
+
+
 @pytest.mark.parametrize("name", DECODERS)
 def test_what_is_well_formed_is_taken(name):
     decoder = DECODERS[name]
@@ -60,6 +66,7 @@ def test_changed_bytes_are_taken_or_refused(name):
             raise
 
 
+@pytest.mark.long
 def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
     decoder, random, left = DECODERS["FIX stream"], Random(0), 2_000_000
     while left > 0:
@@ -68,6 +75,7 @@ def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
         left -= len(data)
 
 
+@pytest.mark.long(every=11)
 @pytest.mark.parametrize("name", DECODERS)
 def test_any_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
@@ -76,12 +84,12 @@ def test_any_bytes_are_taken_or_refused(name):
     @given(st.binary(max_size=200))
     @example(b"")
     def run(data):
-        decoder.check(data)
-        decoder.check(decoder.repair(data))
+        check_also_repaired(decoder, data)
 
     run()
 
 
+@pytest.mark.long(every=11)
 @pytest.mark.parametrize("name", DECODERS)
 def test_no_length_field_gets_the_memory_that_it_asks_for(name):
     """Every field of four or eight bytes in turn is as large as it can be, and just below 4 GiB and 2 GiB."""
@@ -92,8 +100,7 @@ def test_no_length_field_gets_the_memory_that_it_asks_for(name):
         for at in range(0, len(decoder.seeds[0]), step):
             for field in (b"\xff" * 4, b"\x7f\xff\xff\xff", b"\xff\xff\xff\x7f"):
                 data = decoder.seeds[0][:at] + field + decoder.seeds[0][at + len(field) :]
-                decoder.check(data)
-                decoder.check(decoder.repair(data))
+                check_also_repaired(decoder, data)
         assert tracemalloc.get_traced_memory()[1] < MEMORY_BYTES
     finally:
         tracemalloc.stop()

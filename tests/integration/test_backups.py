@@ -40,6 +40,7 @@ def shell(tmp_path):
     return run
 
 
+@pytest.mark.long
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0

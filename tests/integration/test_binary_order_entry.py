@@ -61,6 +61,7 @@ async def trade_on_past_a_hung_leader(cluster):
         assert cluster.node_at(client.session.leader) is not hung
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("engine", ["matchengine", "mixed"])
 def test_every_order_once_whatever_happens_to_the_leader(tmp_path, engine, request):
     """In a mixed cluster a node on HashiCorp Raft takes over."""

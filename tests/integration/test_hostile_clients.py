@@ -51,6 +51,7 @@ def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     assert node.stop() == 0, node.log.read_text()
 
 
+@pytest.mark.long
 def test_idle_connections_take_no_file_from_the_node(start_node, matchengine_process):
     node = start_node("nodeA", "--bootstrap").leads()
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (FILES, FILES))
@@ -91,6 +92,7 @@ def test_large_messages_are_refused_before_they_are_read(start_node):
     assert memory(node) - before < 200 * MEBIBYTE
 
 
+@pytest.mark.long
 def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(start_node):
     """gRPC would keep 4 MiB for each of the streams."""
     node = start_node("nodeA", "--bootstrap", "--memory", "120").leads()
@@ -131,6 +133,7 @@ FILLERS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", FILLERS)
 def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, start_node, request):
     """Each of these would take more than 160 MiB."""

@@ -108,6 +108,7 @@ async def sweeps(cluster):
     assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
 
 
+@pytest.mark.long
 def test_a_sweep_is_reported_once_and_in_order_although_the_leader_dies_on_the_way(tmp_path):
     async def scenario():
         cluster = LocalCluster(3, tmp_path)

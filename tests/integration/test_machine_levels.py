@@ -50,6 +50,7 @@ def _reasons(answers):
             yield from (Reason(fields[3]) for fields in REPORT.iter_unpack(body))
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize(
     ("level", "present", "later"),
     [

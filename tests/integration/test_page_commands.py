@@ -19,6 +19,7 @@ from missing import skip_unless_required
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 
+@pytest.mark.long
 def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
     _, show_log, start_again, close = run_by(__file__, "docs/operations.md")
     node = start_node("nodeA", "--bootstrap").leads()
@@ -42,6 +43,7 @@ def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine)
     assert "hashicorp" in (session.directory / "data" / "nodeA" / "node.json").read_text()
 
 
+@pytest.mark.long
 def test_certificates_are_converted_for_java(run_blocks):
     if not (shutil.which("keytool") and shutil.which("openssl")):
         skip_unless_required("MATCHENGINE_REQUIRE_JAVA", "keytool or openssl is not installed")

@@ -42,6 +42,7 @@ WITH_NODES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("page", [page for page in WITH_NODES if page != README], ids=lambda page: page.stem)
 def test_pages_that_start_nodes(run_blocks, page):
     run_blocks(RUN[page])

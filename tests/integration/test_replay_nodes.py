@@ -26,6 +26,7 @@ FLASH_CRASH = "3f4c9edb931871493c1bebbc45048acd1813c3885a2eb451522933dfab842afb"
 LAUNCHER = "import os, signal, sys; signal.signal(signal.SIGINT, int(sys.argv[1])); os.execv(sys.argv[2], sys.argv[2:])"
 
 
+@pytest.mark.long
 def test_one_durable_node(shared_data, matchengine_process, tmp_path):
     path = shared_data / "flash" / "normal-20000-seed1.bin.xz"
     arguments = ("--format", "flash", "--nodes", 1, "--expect-sha256", NORMAL, "--json", "--work-dir", tmp_path)
@@ -56,6 +57,7 @@ def test_three_nodes_that_lose_their_leader_twice(shared_data, matchengine_proce
 ENGINES = {"hashicorp": {"hashicorp"}, "mixed": {"matchengine", "hashicorp"}}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("engine", ENGINES)
 def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, matchengine_process, engine):
     path = shared_data / "flash" / "normal-20000-seed1.bin.xz"
@@ -99,6 +101,7 @@ def morning(shared_data, tmp_path):
     return write
 
 
+@pytest.mark.long
 def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process):
     arguments = ("--format", "lobster", "--nodes", 3, "--kill-leader-at", "0.5", "--json")
     done = matchengine_process("replay", morning(8_000), *arguments)
@@ -110,6 +113,7 @@ def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process)
     assert len(set(result["state_hashes"])) == 1
 
 
+@pytest.mark.long
 def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     directory = morning(3_000)
     trades = (directory / "trades.csv").read_text().splitlines(keepends=True)
@@ -131,6 +135,7 @@ def test_the_demonstration(matchengine_process, request, engine):
     assert "watch it at http://127.0.0.1:" in done.out
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize(
     ("number", "ctrl_c"),
     [(signal.SIGINT, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_IGN)],
@@ -151,6 +156,7 @@ def test_an_interrupted_demonstration_leaves_no_process_behind(tmp_path, number,
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_a_demonstration_that_is_killed_takes_its_nodes_along(tmp_path):
     arguments = ["demo", "--seconds", "60", "--work-dir", str(tmp_path)]
     process = subprocess.Popen([*COMMAND, *arguments], env=ENVIRONMENT, stdout=subprocess.PIPE, text=True)
@@ -176,6 +182,7 @@ def processes_that_name(directory):
     return found
 
 
+@pytest.mark.long
 def test_a_node_that_dies_by_itself_ends_the_replay(shared_data, tmp_path):
     path = shared_data / "flash" / "flash-crash-50000-seed3.bin.xz"
     arguments = ["replay", str(path), "--format", "flash", "--nodes", "1", "--batch", "1", "--work-dir", str(tmp_path)]

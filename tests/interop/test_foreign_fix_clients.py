@@ -45,6 +45,7 @@ def program(request):
     return [str(directory / "quickfixgo")], module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
 
 
+@pytest.mark.long
 def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
     async def scenario(cluster, first, second):
         async with ExchangeClient(cluster.addresses, account=2) as client:

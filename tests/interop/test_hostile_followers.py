@@ -131,6 +131,7 @@ ANSWERS: dict[str, tuple[Callable[[ScriptedPeer], dict[str, Callable]], bool]] =
 }
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("name", ANSWERS)
 def test_a_leader_serves_on_whatever_one_follower_answers(run: Callable, name: str) -> None:
     script, is_believed = ANSWERS[name]
@@ -275,6 +276,7 @@ def test_answers_from_before_a_removal_say_nothing_of_the_member_that_came_back(
     run(scenario)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize(
     "address", ["127.0.0.1:1", "no such host:5", "dns:///:", "unix:/nowhere", "", "\0", "abc://x", "host:99999999"]
 )

@@ -170,6 +170,7 @@ APPENDS: dict[str, tuple[Callable[[Victim], pb.AppendEntriesRequest], str]] = {
 }
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("name", APPENDS)
 def test_a_hostile_append_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str) -> None:
     build, text = APPENDS[name]
@@ -261,6 +262,7 @@ SNAPSHOTS: dict[str, tuple[Callable[[Victim], list[pb.InstallSnapshotRequest]], 
 }
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("name", SNAPSHOTS)
 def test_a_hostile_snapshot_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str) -> None:
     build, text = SNAPSHOTS[name]

@@ -20,6 +20,7 @@ each_cluster = pytest.mark.parametrize("kinds", CLUSTERS.values(), ids=CLUSTERS)
 each_small_cluster = pytest.mark.parametrize("kinds", [*CLUSTERS.values()][:2], ids=[*CLUSTERS][:2])
 
 
+@pytest.mark.long(every=3)
 @each_small_cluster
 @pytest.mark.parametrize("founder", KINDS)
 def test_either_kind_founds_and_words_go_through_leaders_of_both(cluster, kinds, founder):
@@ -31,6 +32,7 @@ def test_either_kind_founds_and_words_go_through_leaders_of_both(cluster, kinds,
     cluster.check_logs()
 
 
+@pytest.mark.long(every=3)
 @each_cluster
 def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
     cluster.found(kinds)
@@ -41,7 +43,7 @@ def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
     cluster.check_logs()
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=6)
 @each_cluster
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_kind_is_killed_and_restarted_under_load(cluster, kinds, kind):
@@ -64,6 +66,7 @@ def test_each_kind_is_killed_and_restarted_under_load(cluster, kinds, kind):
     cluster.check_logs()
 
 
+@pytest.mark.long(every=3)
 @each_small_cluster
 @pytest.mark.parametrize(("leader_kind", "behind_kind"), [("go", "py"), ("py", "go")])
 def test_a_node_left_behind_gets_the_other_kinds_snapshot(cluster, kinds, leader_kind, behind_kind):
@@ -94,6 +97,7 @@ def test_a_node_left_behind_gets_the_other_kinds_snapshot(cluster, kinds, leader
     cluster.check_logs()
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("snapshot", [False, True], ids=["entries", "snapshot"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
@@ -120,6 +124,7 @@ def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
     assert snapshot == (b"instead-0" not in {data for _, data in deposed.applied_commands().values()})
 
 
+@pytest.mark.long(every=2)
 @each_small_cluster
 def test_members_come_and_go_by_raftadmin_of_both_kinds(cluster, kinds, raftadmins):
     cluster.found(kinds)
@@ -154,6 +159,7 @@ def test_members_come_and_go_by_raftadmin_of_both_kinds(cluster, kinds, raftadmi
     cluster.check_logs()
 
 
+@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_leader_removes_itself_and_comes_back_under_a_new_id(cluster, kinds, kind):
@@ -172,6 +178,7 @@ def test_a_leader_removes_itself_and_comes_back_under_a_new_id(cluster, kinds, k
     cluster.check_logs()
 
 
+@pytest.mark.long(every=2)
 @each_small_cluster
 def test_leaders_of_both_kinds_verify_bar_and_snapshot(cluster, kinds):
     cluster.found(kinds)

@@ -21,7 +21,7 @@ def test_two_of_an_old_version_and_one_of_ours(cluster, version):
     cluster.check_logs()
 
 
-@pytest.mark.long(every=5)
+@pytest.mark.long
 @each_version
 def test_one_of_an_old_version_and_two_of_ours(cluster, version, raftadmins_of_the_day):
     old = f"go-{version}"

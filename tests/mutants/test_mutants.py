@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
+import pytest
 from mistakes import mistakes
 from run_mutants import PARTS, Campaign, Part, mutants_of, ranked
 from without_effect import WITHOUT_EFFECT
@@ -58,6 +59,7 @@ def test_mistakes_without_effect_could_still_be_made_and_are_passed_over() -> No
     assert not chosen & WITHOUT_EFFECT.keys()
 
 
+@pytest.mark.long
 def test_a_mistake_survives_where_no_test_looks_at_it(tmp_path: Path) -> None:
     part = Part("src/matchengine/replication/raft", ("tests/replication/raft/test_configuration_codec.py",), 10_000)
     by_file = {Path(mutant.file).stem: mutant for mutant in mutants_of(part)}

@@ -60,6 +60,7 @@ async def restart(cluster, name):
         await client.query(Words.count, "word")
 
 
+@pytest.mark.long
 def test_the_authority_is_replaced_while_clients_trade(own_certificates, authority_module, tmp_path, look_always):
     before = shutil.copytree(own_certificates / "tom", tmp_path / "old")
 

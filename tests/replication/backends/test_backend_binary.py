@@ -10,6 +10,7 @@ pytestmark = pytest.mark.integration
 MODULE = Path(__file__).resolve().parents[3] / "engines" / "hashicorp"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "command", [("vet", "./..."), ("test", "-count=1", "-timeout=100s", "./...")], ids=["vet", "test"]
 )

@@ -289,6 +289,7 @@ def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(play, engi
     play(scenario, engine)
 
 
+@pytest.mark.long(every=2)
 def test_a_leader_without_voters_neither_reads_nor_answers(play, engine):
     async def scenario(nodes):
         leader = await nodes.led("a")

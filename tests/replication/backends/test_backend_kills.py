@@ -102,6 +102,7 @@ async def it_goes_on(nodes, address, acknowledged, maybe=()):
 ACKNOWLEDGED = [b"%d" % number for number in range(5)]
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.READY, FrameKind.STATE])
 def test_raft_dies_while_it_starts(play, monkeypatch, kind, before):
@@ -136,6 +137,7 @@ def test_a_start_ends_when_raft_is_dead_before_its_word_that_it_is_ready_is_read
     play(scenario, ENGINE)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.ENTRIES, FrameKind.OUTCOME])
 def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
@@ -155,6 +157,7 @@ def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.CAPTURE, FrameKind.RELEASE])
 def test_raft_dies_around_a_snapshot(play, monkeypatch, kind, before):
@@ -171,6 +174,7 @@ def test_raft_dies_around_a_snapshot(play, monkeypatch, kind, before):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("kind", [FrameKind.CHUNK, FrameKind.END])
 def test_raft_dies_in_the_middle_of_a_snapshot(play, monkeypatch, kind):
     async def scenario(nodes):
@@ -317,6 +321,7 @@ STEPS = [
 ]
 
 
+@pytest.mark.long(every=6)
 @pytest.mark.parametrize(("step", "last", "maybe"), STEPS, ids=[step for step, _, _ in STEPS])
 def test_the_node_dies_and_takes_raft_along(play, step, last, maybe):
     async def scenario(nodes):
@@ -329,6 +334,7 @@ def test_the_node_dies_and_takes_raft_along(play, step, last, maybe):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long
 def test_the_node_dies_while_it_starts(play):
     async def scenario(nodes):
         address = free_addresses(1)[0]
@@ -341,6 +347,7 @@ def test_the_node_dies_while_it_starts(play):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("step", ["restore", "restored"])
 def test_the_node_dies_while_it_restores(play, step):
     async def scenario(nodes):

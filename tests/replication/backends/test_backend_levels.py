@@ -67,6 +67,7 @@ class Recorded(SessionMachine):
         return super().begin(entry)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("when", ["in the turn in which it leads", "as early as possible"])
 def test_a_founder_begins_at_its_newest_level_before_any_command(play, engine, when):
     async def opened(node):
@@ -137,6 +138,7 @@ def test_levels_rise_when_every_member_can_and_then_no_older_version_joins(play,
     play(scenario, engine)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("what", ["entry", "snapshot"])
 def test_a_version_that_is_too_old_stops_at_the_entry_or_the_snapshot_and_at_every_start(play, engine, what):
     """It was down when it was added, so the leader could not ask it."""

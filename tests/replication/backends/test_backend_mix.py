@@ -10,6 +10,7 @@ pytestmark = pytest.mark.integration
 BALLAST = bytes(range(256)) * (100 * 4096)  # 100 MiB
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize(("first", "second"), [("matchengine", "hashicorp"), ("hashicorp", "matchengine")])
 def test_a_node_that_lags_gets_the_snapshot_of_the_other_backend(play, go_programs, first, second):
     async def scenario(nodes):

@@ -12,6 +12,7 @@ from cluster import Cluster
 SCHEDULES = st.lists(st.tuples(st.sampled_from(sorted(set(ACTIONS))), st.integers(0, 999)), max_size=50)
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("first", range(0, 160, 40))
 def test_seeds(first: int) -> None:
     """Fixed seeds: election safety, log matching, leader completeness, state-machine safety (figure 3)."""
@@ -19,6 +20,7 @@ def test_seeds(first: int) -> None:
         run_seed(seed)
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("old", [("n1",), ("n2", "n3"), ("n1", "n2", "n3", "n4", "n5")], ids=len)
 def test_seeds_with_servers_that_announce_no_id(old: tuple[str, ...]) -> None:
     """The same with servers of an old version; n4 may be one without a configuration."""

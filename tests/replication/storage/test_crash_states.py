@@ -27,6 +27,7 @@ def small_chunks(monkeypatch):
     monkeypatch.setattr("matchengine.replication.storage.snapshot_file._SYNC_BYTES", 1000)
 
 
+@pytest.mark.long(every=5)
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_every_crash_of_a_workload_is_survived(name, record_property):
@@ -36,6 +37,7 @@ def test_every_crash_of_a_workload_is_survived(name, record_property):
     record_property("counted", str(explorer.counts))
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("part", range(4))
 def test_every_crash_of_a_random_life_is_survived(part, record_property):
@@ -47,6 +49,7 @@ def test_every_crash_of_a_random_life_is_survived(part, record_property):
     record_property("counted", str(explorer.counts))
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     ("name", "program"),

@@ -132,6 +132,7 @@ def test_no_bit_of_a_frame_can_flip_unnoticed(reopen, tmp_path, make_entries):
             change(path, offset, whole[offset : offset + 1])
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("size", [600, 1700, 4000])
 def test_payload_of_zeros_hides_no_changed_byte(reopen, tmp_path, make_entries, size):
     """Whole sectors of the last frame are zero by themselves: no holes that a crash left."""

@@ -21,6 +21,7 @@ DISKS = "power,torn-sector,rot,write-error,sync-error,full-disk,hanging-disk,kil
 CHANGES = "membership,rejoin,wipe,transfer,power,kill,pause,partition,one-way,loss,broken-stream,snapshot"
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize(
     "plan",
     [Plan(0), Plan(0, nodes=3), Plan(0, faults=named(DISKS.split(","))), Plan(0, faults=named(CHANGES.split(",")))],

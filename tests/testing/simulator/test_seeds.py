@@ -24,6 +24,7 @@ SOURCES = os.pathsep.join([str(ROOT / "src"), os.path.dirname(__file__)])
 TRACE_OF = Plan(seed=5, steps=6000)
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("nodes", [0, 3, 5])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
@@ -37,6 +38,7 @@ def trace_hash() -> str:
     return sha256("\n".join(run(TRACE_OF, traced=True).trace).encode()).hexdigest()[:16]
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize("hash_seed", ["0", "1", "random"])
 def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
     """Byte for byte, whatever order the interpreter gives to sets of strings."""

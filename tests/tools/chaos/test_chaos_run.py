@@ -33,6 +33,7 @@ def short_run(directory, seed, rule="", engine="matchengine"):
     return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory)])
 
 
+@pytest.mark.long
 def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
     code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1)
     assert code == 0, story  # the seed is its first line
@@ -114,6 +115,7 @@ def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> N
     assert problem.startswith("the final state could not be read: timed out")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
 def test_nothing_is_left_behind(number, code, tmp_path) -> None:
     command = [*COMMAND, "--minutes", "5", "--seed", "3", "--work-dir", str(tmp_path)]
