@@ -98,7 +98,7 @@ def test_a_day_with_many_rows_has_more_files():
     assert max(map(len, found(fs).values())) <= 24
 
 
-@pytest.mark.long(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("loses_power", [True, False])
 def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
     for step in count(1):

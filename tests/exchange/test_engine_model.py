@@ -204,7 +204,7 @@ def _steps(engine, packed, work):
     return b"".join(chunks)
 
 
-@pytest.mark.long(every=2)
+@pytest.mark.long
 @every_build
 @given(st.lists(st.one_of(new_orders, amends, commands), min_size=20, max_size=120), st.data())
 @settings(max_examples=60)

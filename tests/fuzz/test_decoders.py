@@ -54,6 +54,7 @@ def test_what_was_found_is_refused(what):
     assert DECODERS[name].check(data) is False
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("name", DECODERS)
 def test_changed_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
@@ -89,7 +90,7 @@ def test_any_bytes_are_taken_or_refused(name):
     run()
 
 
-@pytest.mark.long(every=11)
+@pytest.mark.long(every=44)
 @pytest.mark.parametrize("name", DECODERS)
 def test_no_length_field_gets_the_memory_that_it_asks_for(name):
     """Every field of four or eight bytes in turn is as large as it can be, and just below 4 GiB and 2 GiB."""

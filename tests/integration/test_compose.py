@@ -105,6 +105,7 @@ def test_each_service_sees_only_its_own_key():
     assert "cert client web --role trader" in FILE.read_text()
 
 
+@pytest.mark.long
 def test_the_services_come_up_and_there_is_a_market(run):
     found = lists(FILE.read_text(), "command")
     assert {*found} == {"certificates", "node1", "node2", "node3", "setup", "web"}

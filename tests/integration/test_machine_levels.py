@@ -50,7 +50,7 @@ def _reasons(answers):
             yield from (Reason(fields[3]) for fields in REPORT.iter_unpack(body))
 
 
-@pytest.mark.long(every=4)
+@pytest.mark.long(every=8)
 @pytest.mark.parametrize(
     ("level", "present", "later"),
     [

@@ -135,7 +135,7 @@ def test_the_demonstration(matchengine_process, request, engine):
     assert "watch it at http://127.0.0.1:" in done.out
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "ctrl_c"),
     [(signal.SIGINT, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_IGN)],

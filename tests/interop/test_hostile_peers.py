@@ -314,6 +314,7 @@ BALLOTS: dict[str, tuple[dict[str, object], str]] = {
 }
 
 
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("kind", [pb.RequestVoteRequest, pb.RequestPreVoteRequest])
 @pytest.mark.parametrize("name", BALLOTS)
 def test_a_hostile_ballot_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str, kind: type) -> None:

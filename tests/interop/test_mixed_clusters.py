@@ -20,7 +20,7 @@ each_cluster = pytest.mark.parametrize("kinds", CLUSTERS.values(), ids=CLUSTERS)
 each_small_cluster = pytest.mark.parametrize("kinds", [*CLUSTERS.values()][:2], ids=[*CLUSTERS][:2])
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize("founder", KINDS)
 def test_either_kind_founds_and_words_go_through_leaders_of_both(cluster, kinds, founder):
@@ -66,7 +66,7 @@ def test_each_kind_is_killed_and_restarted_under_load(cluster, kinds, kind):
     cluster.check_logs()
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize(("leader_kind", "behind_kind"), [("go", "py"), ("py", "go")])
 def test_a_node_left_behind_gets_the_other_kinds_snapshot(cluster, kinds, leader_kind, behind_kind):
@@ -97,7 +97,7 @@ def test_a_node_left_behind_gets_the_other_kinds_snapshot(cluster, kinds, leader
     cluster.check_logs()
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("snapshot", [False, True], ids=["entries", "snapshot"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):

@@ -110,6 +110,7 @@ def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificat
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
     """No order of the trader is executed behind the revocation, however long it was in flight."""
     exchange = Exchange(certificates, tmp_path)

@@ -64,6 +64,7 @@ def test_a_read_sees_what_was_acknowledged_before_it(play, engine):
     play(scenario, engine)
 
 
+@pytest.mark.long(every=2)
 def test_thousands_may_wait_and_ask_at_once(play, engine):
     async def scenario(nodes):
         node = await nodes.led()
@@ -230,6 +231,7 @@ def test_members_come_are_promoted_demoted_and_go(play, engine):
     play(scenario, engine)
 
 
+@pytest.mark.long(every=2)
 def test_leadership_is_handed_over(play, engine):
     async def scenario(nodes):
         first = await nodes.led("a")

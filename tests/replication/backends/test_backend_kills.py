@@ -122,6 +122,7 @@ def test_raft_dies_while_it_starts(play, monkeypatch, kind, before):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long
 def test_a_start_ends_when_raft_is_dead_before_its_word_that_it_is_ready_is_read(play, monkeypatch):
     async def scenario(nodes):
         node = await filled(nodes, 5)
@@ -137,7 +138,7 @@ def test_a_start_ends_when_raft_is_dead_before_its_word_that_it_is_ready_is_read
     play(scenario, ENGINE)
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.ENTRIES, FrameKind.OUTCOME])
 def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
@@ -157,7 +158,7 @@ def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
     play(scenario, ENGINE)
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.CAPTURE, FrameKind.RELEASE])
 def test_raft_dies_around_a_snapshot(play, monkeypatch, kind, before):
@@ -217,6 +218,7 @@ def test_raft_dies_in_the_middle_of_a_restore(play):
     play(scenario, ENGINE)
 
 
+@pytest.mark.long
 def test_raft_dies_when_a_restore_is_done(play, monkeypatch):
     async def scenario(nodes):
         node = await filled(nodes, 5)

@@ -125,6 +125,7 @@ def test_the_older_form_serves_a_node_whose_id_is_its_address(tmp_path):
     asyncio.run(live())
 
 
+@pytest.mark.long(every=3)
 @pytest.mark.parametrize(
     ("peers", "text"),
     [

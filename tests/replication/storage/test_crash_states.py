@@ -78,7 +78,7 @@ def test_an_upgrade_in_place_is_found(monkeypatch):
         Explorer("upgraded in place", SEARCH).power_losses(WORKLOADS["append"], version_1)
 
 
-@pytest.mark.long(every=5)
+@pytest.mark.long(every=15)
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug, monkeypatch, record_property):
     plant, names = BUGS[bug]

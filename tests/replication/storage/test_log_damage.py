@@ -51,6 +51,7 @@ def everything(log):
     return list(log.read(log.first_index, log.last_index))
 
 
+@pytest.mark.long
 def test_a_tail_torn_at_any_byte_is_cut_off(reopen, tmp_path, make_entries, caplog):
     *_, start, end = fill(reopen(), make_entries)
     whole = only_file(tmp_path).read_bytes()

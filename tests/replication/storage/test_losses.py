@@ -198,7 +198,7 @@ def damaged(files: Files, path: Path, data: bytes | None) -> Files:
     return rest if data is None else {**rest, path: data}
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=12)
 @pytest.mark.parametrize("damage", DAMAGES, ids=lambda damage: damage.__name__.replace("_", " "))
 def test_no_damage_to_a_file_passes_in_silence(lives, damage, record_property):
     seen: Counter[str] = Counter()

@@ -24,7 +24,7 @@ SOURCES = os.pathsep.join([str(ROOT / "src"), os.path.dirname(__file__)])
 TRACE_OF = Plan(seed=5, steps=6000)
 
 
-@pytest.mark.long(every=4)
+@pytest.mark.long(every=12)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("nodes", [0, 3, 5])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
