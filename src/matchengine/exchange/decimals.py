@@ -2,7 +2,7 @@
 
 A number has ASCII digits, optionally followed by a point and more digits, optionally preceded by ``-``.  Exponents,
 ``+`` and spaces are malformed.  Trailing zeros add no precision.  The first broken rule is reported, in this order:
-malformed, too precise, zero, negative, off the tick or lot, overflow.  No step uses floats, so nothing is ever rounded.
+malformed, too precise, zero, negative, off the tick or lot, overflow.  No step uses floats; only averages are rounded.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from matchengine.exchange.types import MAX_INT64, Reason
 MAX_TEXT: Final = 64
 #: Prices and quantities come again and again.  So many texts take about 2 MB.
 _REMEMBERED: Final = 8192
+_AVERAGE_DECIMALS: Final = 10
 
 _PRICE: Final = (
     Reason.PRICE_MALFORMED,
@@ -75,6 +76,35 @@ def format_average(instrument: Instrument, amount: int, lots: int) -> str:
     # Half of the last digit is rounded up.
     units = (200 * amount * instrument.tick_size + lots) // (2 * lots)
     return format_units(units, instrument.price_decimals + 2)
+
+
+def format_avg_px(instrument: Instrument, notional: int, lots: int) -> str:
+    """The average price of an order's fills, with at least the decimals of a price.
+
+    It seldom ends by itself, and is rounded half to even at ten decimals, or at two more than a price has.
+    """
+    decimals = instrument.price_decimals
+    units, rest = divmod(notional * instrument.tick_size, lots)
+    if not rest:
+        return format_units(units, decimals)
+    more = max(_AVERAGE_DECIMALS - decimals, 2)
+    units, rest = divmod(notional * instrument.tick_size * 10**more, lots)
+    units += 2 * rest + units % 2 > lots
+    while more and not units % 10:
+        units, more = units // 10, more - 1
+    return format_units(units, decimals + more)
+
+
+def format_offset(instrument: Instrument, ticks: int) -> str:
+    """The decimal string of a peg's offset, which may be below 0; "" for 0."""
+    return format_price(instrument, ticks) if ticks else ""
+
+
+def format_trail(instrument: Instrument, distance: int) -> str:
+    """The text of a distance in ticks, or below 0 in hundredths of a percent; "" for 0."""
+    if distance < 0:
+        return f"{format_units(-distance, 2)}%"
+    return format_price(instrument, distance) if distance else ""
 
 
 @lru_cache(maxsize=_REMEMBERED)

@@ -3,17 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from itertools import compress
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import ReportRecord, unpack_reports
-from matchengine.exchange.decimals import format_price, format_quantity, format_units
+from matchengine.exchange.codec import Attributes, ReportRecord, unpack_reports
+from matchengine.exchange.decimals import (
+    format_amount,
+    format_avg_px,
+    format_offset,
+    format_price,
+    format_quantity,
+    format_trail,
+    format_units,
+)
+from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
-from matchengine.exchange.types import ExecType, Reason
+from matchengine.exchange.types import FLOATING, ExecType, Reason, Trail
 from matchengine.v1 import exchange_pb2 as pb
+
+if TYPE_CHECKING:
+    from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
 
 #: As a number, which is quicker to compare.
 _ALL_CANCELED: Final = int(ExecType.ALL_CANCELED)
@@ -60,7 +73,7 @@ def add_trades(response: pb.TradesResponse, trades: Iterable[TradeRow]) -> None:
 
 
 class ReportRow(msgspec.Struct, gc=False):
-    """What the message ``Report`` says about an order, in an object that is many times quicker to make and to read."""
+    """The fields of the message ``Report``, in an object that is many times quicker to make and to read."""
 
     exec_type: str
     ord_status: str
@@ -82,7 +95,40 @@ class ReportRow(msgspec.Struct, gc=False):
     exchange_time: int
     index: int = 0
     command: int = 0
+    canceled_orders: int = 0
+    sequence: int = 0
+    position: str = ""
+    order_qty: str = ""
+    entry_time: int = 0
+    cum_notional: str = ""
+    avg_px: str = ""
+    fee: str = ""
+    liquidity: int = 0
+    ord_type: int = 0
+    time_in_force: int = 0
+    post_only: bool = False
+    self_trade: int = 0
+    stop_price: str = ""
+    display_quantity: str = ""
+    min_quantity: str = ""
+    expire_time: int = 0
+    trail: str = ""
+    peg: int = 0
+    peg_offset: str = ""
+    floating: bool = False
+    partner: int = 0
 
+    def message(self) -> pb.Report:
+        """The same as a message."""
+        return pb.Report(**_set_fields(self))
+
+
+def _set_fields(row: ReportRow) -> dict[str, Any]:
+    # Writing a 0 into a message takes as long as any other value, and most fields have none.
+    return dict(compress(zip(_ROW_FIELDS, values := msgspec.structs.astuple(row), strict=True), values))
+
+
+_ROW_FIELDS: Final = ReportRow.__struct_fields__
 
 #: Both have the fields of a row.
 AnyReport: TypeAlias = ReportRow | pb.Report
@@ -135,6 +181,94 @@ def report_rows(
                 leaves_qty, cum_qty, time, index, each.command,
             ))  # fmt: skip
     return rows
+
+
+def full_rows(records: bytes | memoryview, instruments: Iterable[Instrument]) -> list[ReportRow]:
+    """Packed full reports, translated; ValueError for other bytes, and LookupError if an instrument is missing."""
+    known = {each.number: each for each in instruments}
+    return [full_row(report, _instrument_of(report, known)) for report in unpack_full_reports(records)]
+
+
+def add_full_reports(
+    reports: RepeatedCompositeFieldContainer[pb.Report], records: bytes | memoryview, instruments: Iterable[Instrument]
+) -> None:
+    """Add packed full reports to a field of a message; the errors are those of :func:`full_rows`."""
+    for row in full_rows(records, instruments):
+        reports.add(**_set_fields(row))
+
+
+def _instrument_of(report: FullReport, known: Mapping[int, Instrument]) -> Instrument | None:
+    if report.order_id:
+        return known[report.instrument]
+    # A rejection has whatever number its command has named, which an instrument may get later.
+    return None if report.reason == Reason.UNKNOWN_INSTRUMENT else known.get(report.instrument)
+
+
+def full_row(report: FullReport, instrument: Instrument | None) -> ReportRow:
+    """One full report, translated.  Without an instrument, it has no prices and no quantities."""
+    name, orig, text, orig_text = report.cl_ord_id, report.orig_cl_ord_id, report.text_id, report.orig_text_id
+    if name >= FIRST_TEXT or orig >= FIRST_TEXT:
+        text, orig_text = text or _decimal_id(name), orig_text or _decimal_id(orig)
+    row = ReportRow(
+        chr(report.exec_type), chr(report.ord_status), report.side, reason_name(report.reason), "", report.account,
+        report.order_id, name, orig, text, orig_text, report.trade_id, "", "", "", "", "", report.exchange_time,
+        report.index, report.command, 0, report.sequence, "", "", report.entry_time, "", "", "", report.liquidity,
+        report.ord_type, wire_time_in_force(report.time_in_force) if report.ord_type else 0,
+    )  # fmt: skip
+    if report.flags:
+        row.post_only, row.self_trade = report.is_post_only, report.self_trade
+    if instrument is not None:
+        row.symbol = instrument.symbol
+    if report.exec_type == _ALL_CANCELED:
+        row.canceled_orders = report.cum_qty
+    elif instrument is not None:
+        _add_amounts(row, report, instrument)
+        if report.attributes is not None:
+            _add_attributes(row, report.attributes, instrument)
+    return row
+
+
+def wire_time_in_force(time_in_force: int) -> int:
+    """The number in messages, which keep 0 for a value that is missing."""
+    return time_in_force or pb.TIME_IN_FORCE_DAY
+
+
+def _decimal_id(number: int) -> str:
+    return str(number) if 0 < number < FIRST_TEXT else ""
+
+
+def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
+    tick, price_decimals = instrument.tick_size, instrument.price_decimals
+    lot, quantity_decimals = instrument.lot_size, instrument.quantity_decimals
+    row.leaves_qty = format_units(report.leaves_qty * lot, quantity_decimals)
+    row.cum_qty = format_units(report.cum_qty * lot, quantity_decimals)
+    if report.order_qty:
+        row.order_qty = format_units(report.order_qty * lot, quantity_decimals)
+    if report.price:
+        row.price = format_units(report.price * tick, price_decimals)
+    if report.last_qty:
+        row.last_px = format_units(report.last_px * tick, price_decimals)
+        row.last_qty = format_units(report.last_qty * lot, quantity_decimals)
+    if report.cum_notional is not None and report.cum_qty:
+        row.cum_notional = format_amount(instrument, report.cum_notional)
+        row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)
+    if report.fee is not None and report.position is not None:
+        row.fee, row.position = format_amount(instrument, report.fee), format_quantity(instrument, report.position)
+
+
+def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrument) -> None:
+    stop = attributes.stop_price
+    if attributes.trail:
+        row.trail = format_trail(instrument, -stop if attributes.trail == Trail.PERCENT else stop)
+    elif stop:
+        row.stop_price = format_price(instrument, stop)
+    if attributes.display_quantity:
+        row.display_quantity = format_quantity(instrument, attributes.display_quantity)
+    if attributes.min_quantity:
+        row.min_quantity = format_quantity(instrument, attributes.min_quantity)
+    row.peg, row.floating = attributes.peg % FLOATING, attributes.peg > FLOATING
+    row.peg_offset = format_offset(instrument, attributes.peg_offset)
+    row.expire_time, row.partner = attributes.expire_time, attributes.oco_leg
 
 
 class ReportNames(NamedTuple):

@@ -27,7 +27,14 @@ from matchengine.exchange.codec import (
     unpack_report,
     unpack_reports,
 )
-from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
+from matchengine.exchange.decimals import (
+    format_offset,
+    format_price,
+    format_quantity,
+    format_trail,
+    parse_price,
+    parse_quantity,
+)
 from matchengine.exchange.gateway_sessions import pack_ordered_changes
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, pack_traders
 from matchengine.exchange.instruments import Instrument
@@ -43,7 +50,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_size
 from matchengine.venue.server.gateway_sessions import ordered_changes
 from matchengine.venue.server.node_exchange import engine_of, level_of
-from matchengine.venue.typed_records import ReportNames, fill_in_report
+from matchengine.venue.typed_records import ReportNames, fill_in_report, wire_time_in_force
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
@@ -268,11 +275,6 @@ def _peg(order: pb.NewOrder) -> int:
     return order.peg + FLOATING * order.floating if 0 <= order.peg < FLOATING else 255
 
 
-def format_offset(instrument: Instrument, ticks: int) -> str:
-    """The decimal string of a peg's offset, which may be below 0; "" for 0."""
-    return "-" * (ticks < 0) + format_price(instrument, abs(ticks)) if ticks else ""
-
-
 def _peg_offset(instrument: Instrument, text: str) -> tuple[int, Reason]:
     """The ticks between a pegged price and the order's, which may be below 0."""
     ticks, reason = parse_price(instrument, text.removeprefix("-"))
@@ -288,13 +290,6 @@ def _trail(instrument: Instrument, text: str) -> tuple[Trail, int, Reason]:
     if not text.endswith("%"):
         return (Trail.TICKS, *parse_price(instrument, text))
     return (Trail.PERCENT, *parse_price(_PERCENT, text[:-1]))
-
-
-def format_trail(instrument: Instrument, distance: int) -> str:
-    """The text of a distance in ticks, or below 0 in hundredths of a percent; "" for 0."""
-    if distance < 0:
-        return f"{format_price(_PERCENT, -distance)}%"
-    return format_price(instrument, distance) if distance else ""
 
 
 def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
@@ -422,8 +417,6 @@ async def brief(answer: Answer) -> bytes:
 def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:
     """The order as it is at the entry ``index``."""
     instrument = engine.instruments[order.instrument - 1]
-    # Protobuf keeps 0 for a value that is missing.
-    time_in_force = pb.TIME_IN_FORCE_DAY if order.time_in_force == TimeInForce.DAY else order.time_in_force
     return pb.OrderResponse(
         found=True,
         order_id=order.order_id,
@@ -440,7 +433,7 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.Order
         ord_status=chr(OrdStatus.PARTIALLY_FILLED if order.cum_qty else OrdStatus.NEW),
         peg=cast("pb.Peg", order.peg % FLOATING),
         peg_offset=format_offset(instrument, order.peg_offset),
-        time_in_force=cast("pb.TimeInForce", time_in_force),
+        time_in_force=cast("pb.TimeInForce", wire_time_in_force(order.time_in_force)),
         expire_time=order.expire_time,
         display_quantity=format_quantity(instrument, order.display) if order.display else "",
         trail=format_trail(instrument, order.trail),

@@ -1,0 +1,176 @@
+"""Full reports: records that have all that is known of an order, so that a reader needs no earlier one.
+
+docs/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply follow in the
+order of their bits.  :mod:`matchengine.exchange.recorder` makes them.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from enum import IntEnum
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.codec import Attributes, ReportRecord
+from matchengine.exchange.layout import REPORT, TERMS
+from matchengine.exchange.types import OrderFlag
+
+#: Behind the report: sequence, index, exchange time, order quantity, entry time,
+#: size, parts, order type, time in force, flags, liquidity
+HEAD: Final = struct.Struct("<QQqqqHBBBBBx")
+#: Offsets of the fields by which a reader finds its way.
+SEQUENCE_AT, INDEX_AT, TIME_AT, ENTRY_TIME_AT, SIZE_AT = 88, 96, 104, 120, 128
+MIN_FULL_BYTES: Final = REPORT.size + HEAD.size
+#: With all parts, and two texts of the greatest length.
+MAX_FULL_BYTES: Final = 320
+
+#: The bits of ``parts``.
+HAS_NOTIONAL: Final = 1
+HAS_BOOKING: Final = 2
+HAS_ATTRIBUTES: Final = 4
+HAS_TEXTS: Final = 8
+#: Of a notional and of a fee, and of a position, which grows with every change to a smaller lot size.
+AMOUNT_BYTES: Final = 16
+POSITION_BYTES: Final = 24
+
+#: The bits of ``flags``, beside POST_ONLY: the order waits for its stop price, and its SelfTrade.
+WAITS: Final = 1
+SELF_TRADE_BITS: Final = 7 * OrderFlag.SELF_TRADE
+
+_FIXED: Final = struct.Struct(REPORT.format + HEAD.format[1:])
+_REPORT_FIELDS: Final = len(ReportRecord.__struct_fields__)
+#: Where ``size`` and ``parts`` are among the fields of ``_FIXED``.
+_SIZE: Final = _REPORT_FIELDS + 5
+_PARTS: Final = _SIZE + 1
+
+
+class Liquidity(IntEnum):
+    """LastLiquidityInd (FIX 851): the part that an order had in a trade."""
+
+    NONE = 0
+    MAKER = 1
+    TAKER = 2
+    AUCTION = 4
+
+
+class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
+    """A report with its place in the log and the state of its order.
+
+    A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` if that is not
+    known.  ``cum_notional`` and ``fee`` are in ticks times lots.  The first is None without a fill, or if an earlier
+    fill is not known; ``fee`` and ``position`` are None unless this is a booked fill.  The text of a number is empty.
+    """
+
+    sequence: int = 0
+    index: int = 0
+    exchange_time: int = 0
+    order_qty: int = 0
+    entry_time: int = 0
+    ord_type: int = 0
+    time_in_force: int = 0
+    flags: int = 0
+    liquidity: int = 0
+    cum_notional: int | None = None
+    fee: int | None = None
+    position: int | None = None
+    attributes: Attributes | None = None
+    text_id: str = ""
+    orig_text_id: str = ""
+
+    @property
+    def self_trade(self) -> int:
+        """The order's :class:`~matchengine.exchange.types.SelfTrade`."""
+        return (self.flags & SELF_TRADE_BITS) // OrderFlag.SELF_TRADE
+
+    @property
+    def is_post_only(self) -> bool:
+        """Whether the order was not to trade at once."""
+        return bool(self.flags & OrderFlag.POST_ONLY)
+
+    def pack(self) -> bytes:
+        """Its record."""
+        parts, rest = 0, b""
+        if self.cum_notional is not None:
+            parts |= HAS_NOTIONAL
+            rest += self.cum_notional.to_bytes(AMOUNT_BYTES, "little")
+        if self.fee is not None and self.position is not None:
+            parts |= HAS_BOOKING
+            rest += self.fee.to_bytes(AMOUNT_BYTES, "little")
+            rest += self.position.to_bytes(POSITION_BYTES, "little", signed=True)
+        if self.attributes is not None:
+            parts |= HAS_ATTRIBUTES
+            rest += self.attributes.pack()
+        if self.text_id or self.orig_text_id:
+            parts |= HAS_TEXTS
+            rest += bytes([len(self.text_id), len(self.orig_text_id)]) + (self.text_id + self.orig_text_id).encode()
+            rest += bytes(-len(rest) % 8)
+        fields = msgspec.structs.astuple(self)
+        return _FIXED.pack(*fields[:_SIZE], MIN_FULL_BYTES + len(rest), parts, *fields[_SIZE : _SIZE + 4]) + rest
+
+
+def unpack_full_reports(records: bytes | memoryview) -> Iterator[FullReport]:
+    """The full reports in whole records; ValueError at the first one that does not have the layout."""
+    at = 0
+    while at < len(records):
+        report, at = _unpack(records, at)
+        yield report
+
+
+def unpack_full_report(records: bytes | memoryview, start: int = 0) -> FullReport:
+    """The full report that begins at the byte ``start``."""
+    return _unpack(records, start)[0]
+
+
+def count_full_reports(records: bytes | memoryview) -> int:
+    """The number of whole records, which it does not unpack."""
+    at = count = 0
+    while at < len(records):
+        at = _end(records, at)
+        count += 1
+    return count
+
+
+def _end(records: bytes | memoryview, start: int) -> int:
+    left = len(records) - start
+    size = records[start + SIZE_AT] | records[start + SIZE_AT + 1] << 8 if left >= MIN_FULL_BYTES else 0
+    if not MIN_FULL_BYTES <= size <= left or size % 8:
+        raise ValueError(f"full reports: the {left} bytes from {start} on do not begin with a whole record")
+    return start + size
+
+
+def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
+    """A full report, and where it ends."""
+    end = _end(records, start)
+    fields = _FIXED.unpack_from(records, start)
+    parts = fields[_PARTS]
+    more = _parts(bytes(records[start + MIN_FULL_BYTES : end]), parts) if parts else ()
+    return FullReport(*fields[:_SIZE], *fields[_PARTS + 1 :], *more), end  # type: ignore[arg-type]
+
+
+def _parts(rest: bytes, parts: int) -> tuple[int | None, int | None, int | None, Attributes | None, str, str]:
+    """The last fields of a full report.  What follows the known parts is left to newer readers."""
+    notional = fee = position = attributes = None
+    text = orig_text = b""
+    at = 0
+    if parts & HAS_NOTIONAL:
+        at = AMOUNT_BYTES
+        notional = int.from_bytes(rest[:at], "little")
+    if parts & HAS_BOOKING:
+        fee = int.from_bytes(rest[at : at + AMOUNT_BYTES], "little")
+        at += AMOUNT_BYTES + POSITION_BYTES
+        position = int.from_bytes(rest[at - POSITION_BYTES : at], "little", signed=True)
+    if parts & HAS_ATTRIBUTES:
+        at += TERMS.size
+        if at <= len(rest):
+            attributes = Attributes(*TERMS.unpack_from(rest, at - TERMS.size)[1:])
+    if parts & HAS_TEXTS:
+        at += 2
+        if at <= len(rest):
+            middle = at + rest[at - 2]
+            end = middle + rest[at - 1]
+            text, orig_text, at = rest[at:middle], rest[middle:end], end
+    if at > len(rest):
+        raise ValueError(f"full reports: {len(rest)} bytes do not hold the parts {parts:#x} of a record")
+    return notional, fee, position, attributes, text.decode("ascii"), orig_text.decode("ascii")
