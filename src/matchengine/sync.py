@@ -24,6 +24,7 @@ from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionCli
 from matchengine.replication.contracts.machine import Machine
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.client import exchange
+from matchengine.venue.client.journal_queries import Page
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
 
@@ -291,6 +292,28 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
     trade_batches = _iterating(exchange.ExchangeReader.trade_batches)
     report_batches = _iterating(exchange.ExchangeReader.report_batches)
     last_report = _blocking(exchange.ExchangeReader.last_report)
+    past_reports = _blocking(exchange.ExchangeReader.past_reports)
+    past_orders = _blocking(exchange.ExchangeReader.past_orders)
+    past_trades = _blocking(exchange.ExchangeReader.past_trades)
+    candles = _blocking(exchange.ExchangeReader.candles)
+    daily_statistics = _blocking(exchange.ExchangeReader.daily_statistics)
+    journal_status = _blocking(exchange.ExchangeReader.journal_status)
+    drop_copy = _iterating(exchange.ExchangeReader.drop_copy)
+
+    @property
+    def cluster(self) -> ClusterIdentity:
+        """See :attr:`matchengine.ExchangeReader.cluster`."""
+        return self._client.cluster
+
+    @staticmethod
+    def pages(query: Callable[P, Page], *args: P.args, **kwargs: P.kwargs) -> Iterator[Page]:
+        """See :meth:`matchengine.ExchangeReader.pages`."""
+        while True:
+            page = query(*args, **kwargs)
+            yield page
+            if not page.more:
+                return
+            kwargs["after"] = page.next
 
 
 class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, exchange_pb2.SubmitResponse]):

@@ -1,10 +1,20 @@
-"""The keyword arguments of the exchange's client: terms of orders, rules of instruments and limits of accounts."""
+"""Arguments of the exchange's clients: terms of orders, rules of instruments, limits of accounts, ids and times."""
 
 from __future__ import annotations
 
-from typing import TypedDict
+import operator
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final, TypeAlias, TypedDict
 
 from matchengine.v1 import exchange_pb2 as pb
+
+#: A time with a time zone, or nanoseconds since the epoch.
+Time: TypeAlias = datetime | int
+#: A length of time, or nanoseconds.
+Duration: TypeAlias = timedelta | int
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_MAX_NS: Final = 2**63 - 1
 
 
 class OrderTerms(TypedDict, total=False):
@@ -82,3 +92,69 @@ class LimitArguments(TypedDict, total=False):
     max_order_quantity: str
     max_order_amount: str
     max_position: str
+
+
+class PageArguments(TypedDict, total=False):
+    """Which rows of the journal a page has.  They are always in order, the oldest first."""
+
+    #: From this time on, and before ``until``.
+    since: Time | None
+    until: Time | None
+    #: At most so many rows, up to 10,000; by default 1,000.
+    limit: int
+    #: The ``next`` of the page before.
+    after: bytes
+    #: The last rows instead of the first.
+    newest: bool
+
+
+class ReportArguments(PageArguments, total=False):
+    """Which reports or orders are asked for; all that is given has to match."""
+
+    symbol: str
+    order_id: int
+    #: The newest order that has or had this client id.
+    cl_ord_id: int | str
+    #: From this id on.
+    first_order_id: int
+    first_trade_id: int
+    #: Only fills.
+    executions: bool
+    #: In the place of the reader's account.  With certificates, only administrators may ask.
+    all_accounts: bool
+
+
+def set_client_id(message: Any, prefix: str, name: int | str) -> None:
+    """Set a client order id, which is a number or a text."""
+    setattr(message, f"{prefix}{'text_id' if isinstance(name, str) else 'cl_ord_id'}", name)
+
+
+def decimal_text(field: str, value: object) -> str:
+    """A decimal string as it is; TypeError for a Decimal or a float, which has more than one way to be written."""
+    if not isinstance(value, str):
+        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a decimal string such as '99.95'")
+    return value
+
+
+def time_ns(field: str, time: Time) -> int:
+    """Nanoseconds since the epoch.  What is beyond the times of the protocol becomes the first or the last of them."""
+    if isinstance(time, datetime):
+        if time.utcoffset() is None:
+            raise ValueError(f"{field}: {time} has no time zone; give it one, such as tzinfo=datetime.UTC")
+        # The times of pandas are datetimes with nanoseconds.
+        time = duration_ns(field, time - _EPOCH) + getattr(time, "nanosecond", 0)
+    return max(0, min(_integer(field, time, "a datetime"), _MAX_NS))
+
+
+def duration_ns(field: str, duration: Duration) -> int:
+    """Nanoseconds."""
+    if isinstance(duration, timedelta):
+        return duration // timedelta(microseconds=1) * 1000
+    return _integer(field, duration, "a timedelta")
+
+
+def _integer(field: str, value: Any, other_kind: str) -> int:
+    try:
+        return operator.index(value)
+    except TypeError:
+        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not {other_kind} or nanoseconds") from None

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
-from contextlib import aclosing, asynccontextmanager
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from types import TracebackType
-from typing import Any, Final, Self, TypeAlias, Unpack
+from typing import Any, Final, TypeAlias, Unpack
 
 import grpc
 
@@ -16,27 +15,15 @@ from matchengine import compat
 from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
-from matchengine.venue.client.arguments import LimitArguments, OrderTerms, RuleArguments
-from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.venue.client.feeds import (
-    FeedNodes,
-    SharedReports,
-    report_batches,
-    reports,
-    statuses,
-    trade_batches,
-    trades,
-)
+from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client.arguments import LimitArguments, OrderTerms, RuleArguments, decimal_text, set_client_id
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
-from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
-from matchengine.venue.client.reads_in_turn import ReadsInTurn
+from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
 
 logger = logging.getLogger(__name__)
 
@@ -68,9 +55,6 @@ FOK: Final = pb.TIME_IN_FORCE_FOK
 DAY: Final = pb.TIME_IN_FORCE_DAY
 
 _DECIMAL_TERMS: Final = ("stop_price", "trail", "peg_offset", "display_quantity", "min_quantity")
-#: The ``exec_type`` of the report that a stop price was reached.
-_TRIGGERED: Final = "L"
-_WITHOUT_TERMS: Final = pb.OrderResponse()
 
 
 class OrderWire:
@@ -142,236 +126,6 @@ class _Responses:
         self._whole.position = 0
         self._whole.more = False
         return self._whole
-
-
-class ExchangeReader:
-    """Linearizable reads from all nodes in turn, without a session.  An async context manager.
-
-    With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
-    megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
-
-    ``background`` has no effect.
-
-    A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
-    the caller and to that trader.
-    """
-
-    def __init__(
-        self,
-        addresses: str | Sequence[str],
-        *,
-        account: int = 1,
-        timeout_s: float = TIMEOUT_S,
-        tls: TlsPath = "",
-        max_unread_bytes: int | None = None,
-        background: bool = False,
-        trader: str = "",
-        cluster: ClusterIdentity | None = None,
-    ) -> None:
-        self.account = account
-        self.trader = trader
-        self._addresses = parse_addresses(addresses)
-        compat.no_effect("background=", is_used=background)
-        self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
-        # A gateway follows many accounts, which should not all be served by one node.
-        self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
-        self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
-
-    async def close(self) -> None:
-        """End the connections."""
-        await self._channels.close()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        await self.close()
-
-    async def depth(self, symbol: str, levels: int = 0) -> pb.DepthResponse:
-        """The book's best ``levels`` levels a side; 0 means all, up to 1,000."""
-        request = pb.DepthRequest(symbol=symbol, levels=levels)
-        return await self._reads.read(lambda stub: stub.Depth(request, timeout=ATTEMPT_S))
-
-    async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
-        """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
-
-        An id that was replaced finds the order as it is now, with its new ``cl_ord_id``.
-        Without a status, it has not existed since ``known_since``: all nodes have forgotten what was before.
-        """
-        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
-        _set_name(request, "", cl_ord_id)
-
-        def forgotten(order: pb.OrderResponse) -> int:
-            # From the first nanosecond on, nothing is missing.
-            return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
-
-        found: pb.OrderResponse = await self._reads.read_remembered(
-            lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
-        )
-        # Nodes of an older program report the state in which the order has lost the id, with this status.
-        return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
-
-    async def open_orders(self) -> list[pb.OrderResponse]:
-        """The account's open orders, oldest first."""
-        return [order async for page in self.order_pages() for order in page.orders]
-
-    async def last_report(self) -> int:
-        """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
-        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
-        page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
-        return page.sequence
-
-    async def order_pages(self, *, after: int = 0) -> AsyncGenerator[pb.OpenOrdersResponse]:
-        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed."""
-        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after)
-        while True:
-            page: pb.OpenOrdersResponse = await self._reads.read(
-                lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
-            )
-            yield page
-            if not page.more:
-                return
-            request.after_order_id = page.orders[-1].order_id
-
-    async def executions(self, *, first: int = 1, limit: int = 0, all_reports: bool = False) -> pb.ExecutionsResponse:
-        """What the account has traded, from its report ``first`` on: a page of at most ``limit`` trades.
-
-        With ``all_reports`` it has all reports about the account's orders.  The next page begins with ``next``.  Nodes
-        forget old reports: ``known_from`` is above 0 if some are missing because all nodes have forgotten them.
-        """
-        request = pb.ExecutionsRequest(
-            account=self.account, trader=self.trader, first=first, limit=limit, all=all_reports
-        )
-
-        return await self._reads.read_remembered(
-            lambda stub: stub.Executions(request, timeout=ATTEMPT_S), lambda page: page.known_from, FeedsStub
-        )
-
-    async def parties(self, trade_id: int) -> pb.PartiesResponse:
-        """Both reports of a trade, with the accounts that have traded; none if all nodes have forgotten it.
-
-        With certificates, only administrators may ask.
-        """
-        request = pb.PartiesRequest(trade_id=trade_id)
-        return await self._reads.read_remembered(
-            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lambda found: not found.reports, FeedsStub
-        )
-
-    async def gateway_sessions(self) -> pb.GatewaySessionsResponse:
-        """All sessions between gateways and their clients."""
-        return await self._reads.read(lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=ATTEMPT_S))
-
-    async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
-        """The price of buying or selling ``quantity`` now."""
-        request = pb.QuoteRequest(symbol=symbol, side=side, quantity=_text("quantity", quantity))
-        return await self._reads.read(lambda stub: stub.Quote(request, timeout=ATTEMPT_S))
-
-    async def instruments(self) -> pb.InstrumentsResponse:
-        """All instruments."""
-        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
-
-    async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
-        """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""
-        request = pb.InstrumentStatusRequest(symbol=symbol)
-        return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=ATTEMPT_S))
-
-    async def account_status(self) -> pb.AccountResponse:
-        """The account's limits and positions."""
-        request = pb.AccountRequest(account=self.account, trader=self.trader)
-        return await self._reads.read(lambda stub: stub.Account(request, timeout=ATTEMPT_S))
-
-    async def grants(self, trader: str = "") -> pb.GrantsResponse:
-        """Which accounts a trader may act for, or all traders."""
-        request = pb.GrantsRequest(trader=trader)
-        return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
-
-    # --- feeds -----------------------------------------------------------------------------
-
-    def follow(self, symbol: str) -> LiveBook:
-        """A book that follows the exchange; see :class:`matchengine.venue.client.live_books.LiveBook`."""
-        return LiveBook(self._nodes, symbol)
-
-    def follow_by_order(self, symbol: str) -> LiveQueues:
-        """The same with each order of the book; see :class:`matchengine.venue.client.live_books.LiveQueues`."""
-        return LiveQueues(self._nodes, symbol)
-
-    def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
-        """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
-
-        They begin after the sequence in ``after``, or now.  GapError if a node cannot go on there, because that is too
-        long ago.
-        """
-        return trades(self._nodes, symbol, after)
-
-    def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
-        """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
-        return reports(self._nodes, self.account, after, self.trader)
-
-    def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
-        """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.
-
-        With None they begin now.  What the nodes have forgotten is left out; the batch after it has ``gap``.  A batch
-        is translated when its ``trades`` are read.
-        """
-        return trade_batches(self._nodes, symbol, after)
-
-    def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
-        """The reports of the account's orders, as :meth:`trade_batches`."""
-        return report_batches(self._nodes, self.account, after, self.trader)
-
-    def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
-        """Reports of many accounts through one stream, which costs far less than :meth:`report_batches` for each.
-
-        ``leader()`` is the address of the leader, which sends them soonest, or ``""``.
-        """
-        return SharedReports(self._nodes, leader)
-
-    def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
-        """As :meth:`instrument_status`, again after each change, and every few seconds.
-
-        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
-        default from now on.  ``gap`` is set if no node knows all of them.
-        """
-        return statuses(self._nodes, symbol, after)
-
-    async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
-        """Each open order of the account, then each order again after every change.
-
-        ``found`` is false when an order is no longer open.  Reports have no terms, such as stop prices, so only
-        the orders that are open at the start have these, as they are then.
-        """
-        after: int | None = None
-        with_terms: dict[int, pb.OrderResponse] = {}
-        async for page in self.order_pages():
-            # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
-            after = page.sequence if after is None else after
-            for order in page.orders:
-                with_terms[order.order_id] = order
-                yield order
-        async with aclosing(self.reports(after=after)) as reports:
-            async for report in reports:
-                if report.order_id:  # the end of a mass cancellation is a report, too
-                    order = _standing(report, with_terms.pop(report.order_id, _WITHOUT_TERMS))
-                    if order.found:
-                        with_terms[order.order_id] = order
-                    yield order
-
-    async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
-        """What the account has bought less sold, by symbol, again after each change.
-
-        Only instruments with the rule ``positions`` are published.
-        """
-        positions: dict[str, str] | None = None
-        async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:
-            async for batch in batches:
-                changed = {report.symbol: report.position for report in batch.reports if report.position}
-                standing = {position.symbol: position.quantity for position in batch.positions}
-                found = {**(positions or {}), **changed} if batch.reports else standing
-                if found != positions:
-                    positions = found
-                    yield dict(found)
 
 
 class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
@@ -467,13 +221,13 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
         command = pb.Command(account=self.account)
         order = command.new_order
-        _set_name(order, "", cl_ord_id)
+        set_client_id(order, "", cl_ord_id)
         order.symbol = symbol
         order.side = side
         order.ord_type = pb.ORD_TYPE_LIMIT
         order.time_in_force = time_in_force
-        order.price = _text("price", price)
-        order.quantity = _text("quantity", quantity)
+        order.price = decimal_text("price", price)
+        order.quantity = decimal_text("quantity", quantity)
         if terms:
             _set_terms(order, compat.order_terms(terms))
         return await self.send([command])
@@ -499,9 +253,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             side=side,
             ord_type=pb.ORD_TYPE_MARKET,
             time_in_force=time_in_force,
-            quantity=_text("quantity", quantity),
+            quantity=decimal_text("quantity", quantity),
         )
-        _set_name(order, "", cl_ord_id)
+        set_client_id(order, "", cl_ord_id)
         _set_terms(order, terms)
         return await self.send([pb.Command(account=self.account, new_order=order)])
 
@@ -552,13 +306,13 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def cancel(self, cl_ord_id: int | str) -> list[pb.Report]:
         """Cancel an open order."""
         request = pb.CancelOrder()
-        _set_name(request, "orig_", cl_ord_id)
+        set_client_id(request, "orig_", cl_ord_id)
         return await self.send([pb.Command(account=self.account, cancel=request)])
 
     async def reduce(self, symbol: str, cl_ord_id: int | str, quantity: str) -> list[pb.Report]:
         """Take ``quantity`` off an open order; it keeps its place."""
-        change = pb.ReduceOrder(quantity=_text("quantity", quantity))
-        _set_name(change, "orig_", cl_ord_id)
+        change = pb.ReduceOrder(quantity=decimal_text("quantity", quantity))
+        set_client_id(change, "orig_", cl_ord_id)
         return await self.send([pb.Command(account=self.account, symbol=symbol, reduce=change)])
 
     async def replace(
@@ -576,15 +330,15 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     ) -> list[pb.Report]:
         """Change price, quantity or both of an open order; see ``ReplaceOrder`` in the protocol for the flags."""
         change = pb.ReplaceOrder(
-            price=_text("price", price),
-            quantity=_text("quantity", quantity),
+            price=decimal_text("price", price),
+            quantity=decimal_text("quantity", quantity),
             quantity_is_leaves=quantity_is_leaves,
             lose_place=lose_place,
             post_only=post_only,
             self_trade=self_trade,
         )
-        _set_name(change, "orig_", cl_ord_id)
-        _set_name(change, "", new_cl_ord_id)
+        set_client_id(change, "orig_", cl_ord_id)
+        set_client_id(change, "", new_cl_ord_id)
         return await self.send([pb.Command(account=self.account, symbol=symbol, replace=change)])
 
     # --- instruments -----------------------------------------------------------------------
@@ -677,13 +431,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
 def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:
     return pb.AddInstrumentRequest(
-        symbol=symbol, tick_size=_text("tick_size", tick_size), lot_size=_text("lot_size", lot_size)
+        symbol=symbol, tick_size=decimal_text("tick_size", tick_size), lot_size=decimal_text("lot_size", lot_size)
     )
-
-
-def _set_name(message: Any, prefix: str, name: int | str) -> None:
-    """Set a client order id, which is a number or a text."""
-    setattr(message, f"{prefix}{'text_id' if isinstance(name, str) else 'cl_ord_id'}", name)
 
 
 def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
@@ -691,45 +440,11 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         if field == "partner" and isinstance(value, str):
             order.partner_text_id = value
         else:
-            setattr(order, field, _text(field, value) if field in _DECIMAL_TERMS else value)
+            setattr(order, field, decimal_text(field, value) if field in _DECIMAL_TERMS else value)
     if order.expire_time:
         order.time_in_force = pb.TIME_IN_FORCE_GTD
     if order.stop_price or order.trail:
         order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT
-
-
-def _standing(report: pb.Report, terms: pb.OrderResponse) -> pb.OrderResponse:
-    """How an order stands after a report; what reports lack is taken from ``terms``."""
-    is_triggered = report.exec_type == _TRIGGERED
-    return pb.OrderResponse(
-        found=bool(report.leaves_qty.strip("0.")),
-        order_id=report.order_id,
-        account=report.account,
-        cl_ord_id=report.cl_ord_id,
-        text_id=report.text_id,
-        symbol=report.symbol,
-        side=report.side,
-        price=report.price,
-        leaves_qty=report.leaves_qty,
-        cum_qty=report.cum_qty,
-        index=report.index,
-        ord_status=report.ord_status,
-        reason=report.reason,
-        stop_price="" if is_triggered else terms.stop_price,
-        peg=terms.peg,
-        peg_offset=terms.peg_offset,
-        time_in_force=terms.time_in_force,
-        expire_time=terms.expire_time,
-        display_quantity=terms.display_quantity,
-        trail="" if is_triggered else terms.trail,
-    )
-
-
-def _text(field: str, value: object) -> str:
-    """A decimal string as it is; TypeError for a Decimal or a float, which has more than one way to be written."""
-    if not isinstance(value, str):
-        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a decimal string such as '99.95'")
-    return value
 
 
 def _check_batch(command: Batch) -> None:

@@ -1,20 +1,30 @@
 """Responses of the feeds of trades and reports, which are translated only when they are read.
 
-Nodes send packed records, and older ones typed messages.  Both look the same here.  Packed records that do not fit
-together raise ValueError.
+Nodes send full reports; older ones send reports without the state of their orders, packed or as messages.  All look the
+same here.  Packed records that do not fit together raise ValueError.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cached_property, lru_cache
 
 from matchengine.exchange.codec import REPORT_BYTES, unpack_reports
+from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.typed_records import AnyReport, ReportNames, TradeRow, fill_in_report, report_rows, trade_rows
+from matchengine.venue.typed_records import (
+    AnyReport,
+    ReportNames,
+    TradeRow,
+    add_full_reports,
+    fill_in_report,
+    full_rows,
+    report_rows,
+    trade_rows,
+)
 
 
 class TradeBatch:
@@ -23,6 +33,8 @@ class TradeBatch:
     def __init__(self, response: pb.TradesResponse, known: int = 0) -> None:
         self.sequence = response.sequence
         self.gap = response.gap
+        #: With ``gap``: the time from which on nothing is missing.
+        self.complete_since = response.complete_since
         self.more = response.more
         self._response = response
         packed = response.packed
@@ -39,7 +51,7 @@ class TradeBatch:
         """The trades, the oldest first."""
         response = self._response
         if response.HasField("instrument"):
-            return trade_rows(response.packed[self._first * TRADE.size :], _instrument(response.instrument))
+            return trade_rows(response.packed[self._first * TRADE.size :], instrument_of(response.instrument))
         return [
             TradeRow(trade.trade_id, trade.price, trade.quantity, trade.taker_side, trade.index, trade.exchange_time)
             for trade in response.trades[self._first :]
@@ -52,14 +64,17 @@ class ReportBatch:
     def __init__(self, response: pb.ReportsResponse) -> None:
         self.sequence = response.sequence
         self.gap = response.gap
+        #: With ``gap``: the time from which on nothing is missing.
+        self.complete_since = response.complete_since
         self.positions: Sequence[pb.Position] = response.positions
         self._response = response
 
     @property
     def count(self) -> int:
         """The number of reports; it does not translate them."""
-        response = self._response
-        return len(response.reports) + sum(len(part.records) for part in response.packed.parts) // REPORT_BYTES
+        typed, packed = self._response.reports, self._response.packed
+        in_parts = sum(len(part.records) for part in packed.parts) // REPORT_BYTES
+        return len(typed) + in_parts + count_full_reports(packed.full)
 
     @property
     def reports(self) -> Sequence[pb.Report]:
@@ -80,14 +95,18 @@ class ReportBatch:
             return typed
         packed = self._response.packed
         try:
-            return [*typed, *report_rows(packed.parts, map(_instrument, packed.instruments), _texts(packed))]
+            instruments = map(instrument_of, packed.instruments)
+            if full := packed.full:
+                return [*typed, *full_rows(full, instruments)]
+            return [*typed, *report_rows(packed.parts, instruments, _texts(packed))]
         except (ValueError, LookupError) as error:
             raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 
 
 def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None:
-    instruments, texts = {each.instrument: _instrument(each) for each in packed.instruments}, _texts(packed)
+    instruments, texts = {each.instrument: instrument_of(each) for each in packed.instruments}, _texts(packed)
     names, add = ReportNames(instruments.get, lambda _account, number: texts[number]), response.reports.add
+    add_full_reports(response.reports, packed.full, instruments.values())
     for part in packed.parts:
         index, time = part.index, part.exchange_time
         for report in unpack_reports(part.records):
@@ -101,10 +120,13 @@ def _texts(packed: pb.PackedReports) -> dict[int, str]:
     return {number: texts[number] for number in texts}
 
 
-def _instrument(definition: pb.Instrument) -> Instrument:
+def instrument_of(definition: pb.Instrument) -> Instrument:
+    """The instrument in whose ticks and lots packed records are."""
+    return _parse(definition.instrument, definition.symbol, definition.tick_size, definition.lot_size)
+
+
+@lru_cache(maxsize=4096)
+def _parse(number: int, symbol: str, *sizes: str) -> Instrument:
     """The sizes have all decimals of the instrument."""
-    sizes = (definition.tick_size, definition.lot_size)
     decimals = (len(size.partition(".")[2]) for size in sizes)
-    return Instrument(
-        definition.instrument, definition.symbol, *decimals, *(int(size.replace(".", "")) for size in sizes)
-    )
+    return Instrument(number, symbol, *decimals, *(int(size.replace(".", "")) for size in sizes))

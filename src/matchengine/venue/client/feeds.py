@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import grpc
 
-from matchengine.errors import ForbiddenError, GapError, NoLeaderError, RefusedError
+from matchengine.errors import ForbiddenError, NoLeaderError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
@@ -19,10 +19,13 @@ from matchengine.replication.client.leader_finder import no_answer, pause, requi
 from matchengine.replication.client.waiting import waiting
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.v1.journal_pb2 import BatchesResponse
+from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.client.journal_queries import lacks_journal, needs_journal, no_longer_kept
 
-#: Opens a stream (a grpc.aio.UnaryStreamCall) that begins after a sequence, or now for None.
-StreamOpener: TypeAlias = Callable[[FeedsStub, int | None], Any]
+#: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
+StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
 
 T = TypeVar("T")
 
@@ -48,13 +51,18 @@ class FeedNodes:
         self._turn = turn - 1
 
     async def stream(
-        self, open_stream: StreamOpener, after: Callable[[], int | None], leader: Callable[[], str] = _no_leader
+        self,
+        open_stream: StreamOpener,
+        after: Callable[[], int | None],
+        leader: Callable[[], str] = _no_leader,
+        *,
+        is_journal: bool = False,
     ) -> AsyncGenerator[Any]:
         """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
-        A node that has started again has forgotten the past.  Its gap counts only if the others have one, too, or do
-        not answer twice in a row; the stream then goes on at the one that knows most.
+        A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
+        at the one that keeps most.  ``is_journal`` opens it on the Journal service, at the nodes that have one.
         RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
         WrongClusterError if the nodes are not of the client's cluster.
         """
@@ -63,6 +71,7 @@ class FeedNodes:
         #: How often nodes have failed since their last response.
         failures = Counter[str]()
         gap: _Gap | None = None
+        without_journal = set[str]()
         followed = ""
         # Other streams have turns of their own: each has to ask every node before it believes in a gap.
         turn = self._turn
@@ -74,16 +83,17 @@ class FeedNodes:
                     address = self._addresses[turn % len(self._addresses)]
                 else:
                     address = followed = leader()
-                call = open_stream(FeedsStub(self._channels.get(address)), after())
+                call = open_stream((JournalStub if is_journal else FeedsStub)(self._channels.get(address)), after())
                 try:
                     response = await _next(call, leader, followed)
                     is_usable = await confirm_cluster(address, self._addresses, self._channels)
                     while is_usable and response is not grpc.aio.EOF:
                         del failures[address]
-                        if getattr(response, "gap", False):
+                        without_journal.clear()
+                        if (start := _behind_gap(response)) is not None:
                             if gap is None or gap.behind != after():
                                 gap = _Gap(after())
-                            gap.starts[address] = response.sequence
+                            gap.starts[address] = start
                             if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
                                 break
                             if (best := gap.best(address)) != address:
@@ -96,8 +106,7 @@ class FeedNodes:
                         await notice_upgrade(address, self._addresses, self._channels)
                         response = await _next(call, leader, followed)
                 except (TimeoutError, grpc.aio.AioRpcError) as error:
-                    if isinstance(error, grpc.aio.AioRpcError):
-                        await require_temporary(error, self._addresses, self._channels)
+                    await self._require_temporary(address, error, without_journal if is_journal else None)
                     failures[address] += 1
                     # A node that hangs takes longer than the time limit, and others may still be well.
                     if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
@@ -106,18 +115,34 @@ class FeedNodes:
                     call.cancel()
                 await pause()
 
+    async def _require_temporary(self, address: str, error: Exception, without_journal: set[str] | None) -> None:
+        """Return if another node may serve the stream.  For one of the journal, note the nodes that have none."""
+        if without_journal is not None and lacks_journal(error):
+            without_journal.add(address)
+            if without_journal.issuperset(self._addresses):
+                raise needs_journal("a drop copy") from error
+        elif isinstance(error, grpc.aio.AioRpcError):
+            await require_temporary(error, self._addresses, self._channels)
+
     async def _unserved(self, address: str, error: TimeoutError | grpc.aio.AioRpcError) -> NoLeaderError:
         if isinstance(error, TimeoutError):
             why = f"{address}: it hangs"
         elif is_silence(error):
             why = await no_answer(self._addresses, self._channels)
         else:
-            why = f"{address}: {error.details()}"
+            why = f"{address}: {'it has no journal' if lacks_journal(error) else error.details()}"
         return NoLeaderError(f"no node could serve the feed within {self._timeout_s:g} s; {why}")
 
 
+def _behind_gap(response: Any) -> int | None:
+    """The position from which a node goes on that lacks what was asked for; None if it lacks nothing."""
+    if isinstance(response, BatchesResponse):
+        return response.index if response.complete_since else None
+    return response.sequence if getattr(response, "gap", False) else None
+
+
 class _Gap:
-    """What nodes have forgotten ``behind`` a sequence; ``starts`` has the one from which each goes on."""
+    """What nodes lack ``behind`` a sequence; ``starts`` has the one from which each goes on."""
 
     def __init__(self, behind: int | None) -> None:
         self.behind = behind
@@ -180,7 +205,7 @@ async def report_batches(
     """
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
-        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True, trader=trader))
+        return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True, full=True, trader=trader))
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
@@ -242,7 +267,7 @@ class _Followed:
     """An account whose reports up to the sequence ``after`` have been received."""
 
     def __init__(self, account: int, after: int, trader: str) -> None:
-        self._begin = pb.ReportsRequest(account=account, after=after, packed=True, trader=trader)
+        self._begin = pb.ReportsRequest(account=account, after=after, packed=True, full=True, trader=trader)
         self._received: asyncio.Queue[ReportBatch | ForbiddenError] = asyncio.Queue()
 
     def take(self, part: pb.ManyReportsResponse.Part) -> None:
@@ -304,7 +329,7 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
 
 def _require_no_gap(response: TradeBatch | ReportBatch, what: str, after: int | None) -> None:
     if response.gap:
-        raise GapError(f"{what}: those after sequence {after} are no longer known; begin again without it")
+        raise no_longer_kept(f"{what} after sequence {after}", response.complete_since)
 
 
 # --- OCO legs ------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
@@ -42,9 +43,21 @@ class ReadsInTurn:
         for place in range(1, len(nodes)):
             if not forgotten(best):
                 break
-            # A node that has started again knows less than the others.
+            # Nodes differ in their retention, and one that was caught up by a snapshot lacks a range.
             best = min(best, await self._ask([*nodes[place:], *nodes[:place]], call, stub), key=forgotten)
         return best
+
+    async def read_each(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any]) -> dict[str, T]:
+        """The answers of all nodes that give one at once, by address; it waits only if there is none."""
+
+        async def answers(_channel: grpc.aio.Channel) -> dict[str, T]:
+            calls = (call(stub(self._channels.get(address))) for address in self._addresses)
+            results = dict(zip(self._addresses, await asyncio.gather(*calls, return_exceptions=True), strict=True))
+            if found := {address: each for address, each in results.items() if not isinstance(each, BaseException)}:
+                return found
+            raise next(each for each in results.values() if isinstance(each, BaseException))
+
+        return await read_any(self._addresses, self._channels, answers, self._timeout_s)
 
     def _next_nodes(self) -> Sequence[str]:
         """All addresses, from the next one on."""

@@ -1,0 +1,83 @@
+"""Everything that the exchange does, in the order of the log.
+
+Rules of this file.  Only whole log entries are handed on, because another node can go on only behind an entry.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from matchengine.exchange.full_reports import count_full_reports
+from matchengine.exchange.instruments import Instrument
+from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.feeds import FeedNodes
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.typed_records import ReportRow, full_rows
+
+
+@dataclass(frozen=True)
+class LogEntries:
+    """The log entries behind the index ``after`` and up to ``index``.  Reports are translated when they are read."""
+
+    after: int
+    index: int
+    #: As the node has sent them: a large batch comes in parts, see ``more``.
+    batches: list[JournalBatch]
+    #: By their numbers; at least those that the entries name.
+    instruments: Mapping[int, Instrument]
+    #: Above 0 if no node keeps these entries: the time from which on the journal is complete.
+    complete_since: int = 0
+
+    @cached_property
+    def packed(self) -> bytes:
+        """The full reports of all batches (docs/layout.md)."""
+        return b"".join([batch.reports for batch in self.batches])
+
+    @property
+    def count(self) -> int:
+        """The number of reports; it does not translate them."""
+        return count_full_reports(self.packed)
+
+    def rows(self) -> list[ReportRow]:
+        """The reports of all accounts, in order.  Rejections have the ``sequence`` 0."""
+        return full_rows(self.packed, self.instruments.values())
+
+
+async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool) -> AsyncGenerator[LogEntries]:
+    """See :meth:`matchengine.ExchangeReader.drop_copy`."""
+    instruments: dict[int, Instrument] = {}
+    #: Batches of entries that are not whole yet.
+    pending: list[JournalBatch] = []
+
+    def open_stream(stub: JournalStub, _after: int | None) -> Any:
+        pending.clear()
+        return stub.Batches(request)
+
+    def has_ended() -> bool:
+        return request.HasField("until") and request.after >= request.until
+
+    if has_ended():
+        return
+    async with aclosing(nodes.stream(open_stream, lambda: request.after, is_journal=True)) as responses:
+        async for response in responses:
+            after = request.after
+            if response.complete_since and not has_gaps:
+                raise no_longer_kept(f"log entries after index {after}", response.complete_since)
+            instruments.update((each.instrument, instrument_of(each)) for each in response.instruments)
+            pending.extend(response.batches)
+            if response.batches and response.index <= after:
+                continue
+            # A node that lags behind the one before it has nothing to add yet.
+            request.after = max(after, response.index)
+            whole = bisect_right(pending, request.after, key=lambda batch: batch.index)
+            batches, pending[:] = pending[:whole], pending[whole:]
+            yield LogEntries(after, request.after, batches, instruments, response.complete_since)
+            if has_ended():
+                return

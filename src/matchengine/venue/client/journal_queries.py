@@ -1,0 +1,180 @@
+"""Queries of the journal, from the node that keeps most of what they ask for.
+
+Rules of this file.  A page is empty only if no row exists.  It lacks rows only if the query has named neither a
+beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final, TypeVar
+
+import grpc
+
+from matchengine.errors import GapError, RefusedError
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.arguments import Duration, Time, duration_ns, time_ns
+from matchengine.venue.client.reads_in_turn import ReadsInTurn
+
+Page = TypeVar("Page", pb.ReportPage, pb.TradePage, pb.CandlePage)
+T = TypeVar("T")
+
+MAX_PAGE_ROWS: Final = 10_000
+#: Longer than for other reads, because a node may have to read a slow disk.
+_ATTEMPT_S: Final = 5.0
+_SECOND_NS: Final = 1_000_000_000
+#: The ``complete_since`` of a node without a journal.
+_NEVER: Final = 2**63
+
+
+def no_longer_kept(what: str, complete_since: int) -> GapError:
+    """The error of every route for ``what`` is beyond the retention; its text serves where nothing is raised.
+
+    The time is rounded up to a millisecond, so that a query from the time in the text is answered.  Nodes without a
+    journal tell none.
+    """
+    if not complete_since:
+        return GapError(f"{what}: no longer kept")
+    time = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=-(-complete_since // 1_000_000))
+    text = time.replace(tzinfo=None).isoformat(timespec="milliseconds").removesuffix(".000")
+    return GapError(f"{what}: no longer kept, complete since {text}Z", complete_since)
+
+
+def lacks_journal(error: Exception) -> bool:
+    """Whether a call of the Journal service has met a node of a version without it."""
+    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
+def needs_journal(what: str) -> RefusedError:
+    """The error for a cluster in which no node has a journal."""
+    return RefusedError(f"{what}: no node that answers has a journal; upgrade the nodes to this version of matchengine")
+
+
+class JournalQueries:
+    """The queries of :class:`matchengine.ExchangeReader`, which describes them."""
+
+    def __init__(self, reads: ReadsInTurn) -> None:
+        self._reads = reads
+
+    async def reports(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
+        """A page of reports."""
+        query = _report_query(account, trader, **arguments)
+        what = _describe("executions" if query.executions else "reports", query)
+        page: pb.ReportPage = await self._page("Reports", query, "reports", what)
+        return page
+
+    async def orders(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
+        """A page of the last reports of orders."""
+        query = _report_query(account, trader, **arguments)
+        page: pb.ReportPage = await self._page("Orders", query, "reports", _describe("orders", query))
+        return page
+
+    async def trades(self, symbol: str, first_trade_id: int, **arguments: Any) -> pb.TradePage:
+        """A page of trades."""
+        query = pb.TradeQuery(symbol=symbol, first_trade_id=first_trade_id, **_range(**arguments))
+        page: pb.TradePage = await self._page("Trades", query, "trades", f"trades of {symbol}")
+        return page
+
+    async def candles(self, symbol: str, interval: Duration, origin: Time, **arguments: Any) -> pb.CandlePage:
+        """A page of candles."""
+        interval_ns = duration_ns("interval", interval)
+        if not 0 < interval_ns < _NEVER or interval_ns % _SECOND_NS:
+            raise ValueError(f"interval: {interval_ns} ns are not a whole number of seconds, from 1 on")
+        query = pb.CandleQuery(
+            symbol=symbol, interval=interval_ns, origin=time_ns("origin", origin), **_range(**arguments)
+        )
+        page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}")
+        return page
+
+    async def statuses(self) -> dict[str, pb.JournalStatus]:
+        """The status of each node that answers and has a journal."""
+        answers: dict[str, pb.JournalStatus | None] = await self._reads.read_each(
+            lambda stub: _unless_older(stub.Status(pb.JournalStatusRequest(), timeout=_ATTEMPT_S)), JournalStub
+        )
+        if found := {address: status for address, status in answers.items() if status is not None}:
+            return found
+        raise needs_journal("the status of the journal")
+
+    async def _page(self, method: str, query: Any, rows: str, what: str) -> Any:
+        """The next page that has ``rows``, or else the last one."""
+        must_be_whole, complete_since = _names_beginning(query), 0
+        while True:
+            page = await self._reads.read_remembered(
+                lambda stub: _unless_older(getattr(stub, method)(query, timeout=_ATTEMPT_S)),
+                lambda page: _NEVER if page is None else page.complete_since,
+                JournalStub,
+            )
+            if page is None:
+                raise needs_journal(what)
+            page.complete_since = complete_since = max(complete_since, page.complete_since)
+            if complete_since and (must_be_whole or not (getattr(page, rows) or page.more)):
+                raise no_longer_kept(what, complete_since)
+            if getattr(page, rows) or not page.more:
+                return page
+            # A node bounds its work for a page, and may not have come to the first row.
+            query.paging.after = page.next
+
+
+async def _unless_older(call: Awaitable[T]) -> T | None:
+    """The answer; None from a node without a journal."""
+    try:
+        return await call
+    except grpc.aio.AioRpcError as error:
+        if lacks_journal(error):
+            return None
+        raise
+
+
+def _names_beginning(query: Any) -> bool:
+    fields = ("from_time", "order_id", "client_id", "first_order_id", "first_trade_id")
+    return bool(query.paging.after) or any(getattr(query, field, 0) for field in fields)
+
+
+def _range(
+    *, since: Time | None = None, until: Time | None = None, limit: int = 0, after: bytes = b"", newest: bool = False
+) -> dict[str, Any]:
+    """The fields that all queries have."""
+    if not 0 <= limit <= MAX_PAGE_ROWS:
+        raise ValueError(f"limit: {limit} is not from 0 to {MAX_PAGE_ROWS}; pages() reads any number of rows")
+    # In the protocol 0 is no bound, so the first nanosecond stands for the epoch.
+    from_time = 0 if since is None else max(1, time_ns("since", since))
+    to_time = 0 if until is None else max(1, time_ns("until", until))
+    if to_time and to_time < from_time:
+        raise ValueError(f"until: {until} is before since, {since}")
+    return {"from_time": from_time, "to_time": to_time, "paging": pb.Paging(limit=limit, after=after, newest=newest)}
+
+
+def _report_query(
+    account: int,
+    trader: str,
+    *,
+    symbol: str = "",
+    order_id: int = 0,
+    cl_ord_id: int | str = 0,
+    first_order_id: int = 0,
+    first_trade_id: int = 0,
+    executions: bool = False,
+    all_accounts: bool = False,
+    **page: Any,
+) -> pb.ReportQuery:
+    return pb.ReportQuery(
+        account=0 if all_accounts else account,
+        trader=trader,
+        all_accounts=all_accounts,
+        symbol=symbol,
+        order_id=order_id,
+        client_id=str(cl_ord_id or ""),
+        first_order_id=first_order_id,
+        first_trade_id=first_trade_id,
+        executions=executions,
+        **_range(**page),
+    )
+
+
+def _describe(rows: str, query: pb.ReportQuery) -> str:
+    owner = "all accounts" if query.all_accounts else f"account {query.account}"
+    if order := query.order_id or query.client_id:
+        return f"order {order} of {owner}" if rows == "orders" else f"{rows} of order {order} of {owner}"
+    return f"{rows} of {owner}"

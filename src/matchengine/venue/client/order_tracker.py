@@ -1,0 +1,106 @@
+"""The open orders of an account.  A full report is complete in itself, so the last one is all there is to keep."""
+
+from __future__ import annotations
+
+from decimal import Decimal, localcontext
+from typing import Final
+
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import AnyReport
+
+#: Values of ``exec_type``.
+_NEW: Final = "0"
+_TRIGGERED: Final = "L"
+#: A rejected request and the end of a mass cancellation say nothing about an open order.
+_NO_CHANGE: Final = frozenset("9r")
+#: Digits of the sum of two quantities; Decimal would round to 28.
+_DIGITS: Final = 100
+
+#: The fields that an ``OrderResponse`` and a ``Report`` share.
+_STATE: Final = (
+    *("order_id", "account", "cl_ord_id", "text_id", "symbol", "side"),
+    *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
+)
+_ATTRIBUTES: Final = ("time_in_force", "expire_time", "display_quantity", "peg", "peg_offset", "stop_price", "trail")
+
+
+def client_id(order: AnyReport | pb.OrderResponse) -> str:
+    """The client order id as its owner wrote it."""
+    return order.text_id or str(order.cl_ord_id)
+
+
+def is_open(report: AnyReport) -> bool:
+    """Whether the order can still trade after this report."""
+    return bool(report.leaves_qty.strip("0."))
+
+
+def report_of(order: pb.OrderResponse) -> pb.Report:
+    """The last report about an order.
+
+    If the node has sent none, it is made of what the book knows, without ``exec_type``, times and average price.
+    """
+    if order.HasField("last_report"):
+        return order.last_report
+    report = pb.Report(**{field: getattr(order, field) for field in (*_STATE, *_ATTRIBUTES, "self_trade")})
+    if order.found:
+        with localcontext(prec=_DIGITS):
+            report.order_qty = f"{Decimal(order.leaves_qty) + Decimal(order.cum_qty):f}"
+    return report
+
+
+class OrderTracker:
+    """The last report about each open order of one account: ``open`` has them by order id, the oldest order first."""
+
+    def __init__(self) -> None:
+        self.open: dict[int, AnyReport] = {}
+        self._by_client_id: dict[str, int] = {}
+        self._untriggered: set[int] = set()
+
+    def find(self, key: int | str) -> AnyReport | None:
+        """The open order with an order id (a number) or a client id (a text)."""
+        return self.open.get(key if isinstance(key, int) else self._by_client_id.get(key, 0))
+
+    def is_untriggered(self, order_id: int) -> bool:
+        """Whether an open order still waits for its stop price."""
+        return order_id in self._untriggered
+
+    def add(self, order: pb.OrderResponse) -> None:
+        """Take an open order that was read, unless a report has told of it."""
+        if order.found and order.order_id not in self.open:
+            self.update(report_of(order))
+            if order.stop_price or order.trail:
+                self._untriggered.add(order.order_id)
+
+    def update(self, report: AnyReport) -> AnyReport | None:
+        """Take the account's next report; returns the one before it, if the order was open."""
+        order_id, kind = report.order_id, report.exec_type
+        before = self.open.get(order_id)
+        if kind in _NO_CHANGE:
+            return before
+        if before is not None and self._by_client_id.get(name := client_id(before)) == order_id:
+            del self._by_client_id[name]
+        if not is_open(report):
+            self.open.pop(order_id, None)
+            self._untriggered.discard(order_id)
+            return before
+        self.open[order_id] = report
+        self._by_client_id[client_id(report)] = order_id
+        if kind == _NEW and (report.stop_price or report.trail):
+            self._untriggered.add(order_id)
+        elif kind == _TRIGGERED:
+            self._untriggered.discard(order_id)
+        return before
+
+    def order_after(self, report: pb.Report) -> pb.OrderResponse:
+        """:meth:`update`, and the order as :meth:`matchengine.ExchangeReader.order` would return it then."""
+        is_full = bool(report.order_qty)
+        if not is_full and (before := self.open.get(report.order_id)) is not None:
+            # The reports of nodes without a journal have no attributes.
+            report.MergeFrom(pb.Report(**{field: getattr(before, field) for field in _ATTRIBUTES}))
+        was_untriggered = self.is_untriggered(report.order_id) and report.exec_type != _TRIGGERED
+        self.update(report)
+        fields = {field: getattr(report, field) for field in (*_STATE, *_ATTRIBUTES)}
+        order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
+        if not (was_untriggered or self.is_untriggered(report.order_id)):
+            order.stop_price = order.trail = ""
+        return order

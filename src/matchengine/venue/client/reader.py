@@ -1,0 +1,350 @@
+"""The client that reads the exchange: its state, its feeds and its journal."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import aclosing
+from datetime import timedelta
+from types import TracebackType
+from typing import ParamSpec, Self, Unpack
+
+from matchengine import compat
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import journal_pb2
+from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.venue.client.arguments import (
+    Duration,
+    PageArguments,
+    ReportArguments,
+    Time,
+    decimal_text,
+    set_client_id,
+)
+from matchengine.venue.client.drop_copy import LogEntries, drop_copy
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.client.feeds import (
+    FeedNodes,
+    SharedReports,
+    report_batches,
+    reports,
+    statuses,
+    trade_batches,
+    trades,
+)
+from matchengine.venue.client.journal_queries import JournalQueries, Page
+from matchengine.venue.client.live_books import LiveBook, LiveQueues
+from matchengine.venue.client.order_tracker import OrderTracker
+from matchengine.venue.client.reads_in_turn import ReadsInTurn
+
+P = ParamSpec("P")
+
+
+class ExchangeReader:
+    """Linearizable reads from all nodes in turn, without a session.  An async context manager.
+
+    With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
+    megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
+
+    ``background`` has no effect.
+
+    A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
+    the caller and to that trader.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str],
+        *,
+        account: int = 1,
+        timeout_s: float = TIMEOUT_S,
+        tls: TlsPath = "",
+        max_unread_bytes: int | None = None,
+        background: bool = False,
+        trader: str = "",
+        cluster: ClusterIdentity | None = None,
+    ) -> None:
+        self.account = account
+        self.trader = trader
+        self._addresses = parse_addresses(addresses)
+        compat.no_effect("background=", is_used=background)
+        self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
+        # A gateway follows many accounts, which should not all be served by one node.
+        self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
+        self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
+        self._journal = JournalQueries(self._reads)
+
+    @property
+    def cluster(self) -> ClusterIdentity:
+        """The cluster to which this client keeps.  Store its ``id`` with a position in a feed or in the journal."""
+        return self._channels.cluster
+
+    async def close(self) -> None:
+        """End the connections."""
+        await self._channels.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()
+
+    async def depth(self, symbol: str, levels: int = 0) -> pb.DepthResponse:
+        """The book's best ``levels`` levels a side; 0 means all, up to 1,000."""
+        request = pb.DepthRequest(symbol=symbol, levels=levels)
+        return await self._reads.read(lambda stub: stub.Depth(request, timeout=ATTEMPT_S))
+
+    async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
+        """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
+
+        An id that was replaced finds the order as it is now, with its new ``cl_ord_id``.  ``last_report`` has its
+        quantity, average price and attributes.  Without a status, it has not existed since ``known_since``: no node
+        keeps what was before.
+        """
+        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
+        set_client_id(request, "", cl_ord_id)
+
+        def forgotten(order: pb.OrderResponse) -> int:
+            # From the first nanosecond on, nothing is missing.
+            return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
+
+        found: pb.OrderResponse = await self._reads.read_remembered(
+            lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
+        )
+        # Nodes of an older program report the state in which the order has lost the id, with this status.
+        return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
+
+    async def open_orders(self) -> list[pb.OrderResponse]:
+        """The account's open orders, oldest first."""
+        return [order async for page in self.order_pages() for order in page.orders]
+
+    async def last_report(self) -> int:
+        """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
+        page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
+        return page.sequence
+
+    async def order_pages(self, *, after: int = 0) -> AsyncGenerator[pb.OpenOrdersResponse]:
+        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed."""
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after)
+        while True:
+            page: pb.OpenOrdersResponse = await self._reads.read(
+                lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
+            )
+            yield page
+            if not page.more:
+                return
+            request.after_order_id = page.orders[-1].order_id
+
+    async def executions(self, *, first: int = 1, limit: int = 0, all_reports: bool = False) -> pb.ExecutionsResponse:
+        """What the account has traded, from its report ``first`` on: a page of at most ``limit`` trades.
+
+        With ``all_reports`` it has all reports about the account's orders.  The next page begins with ``next``.
+        ``known_from`` and ``complete_since`` are above 0 if some are missing because no node keeps them.
+        """
+        request = pb.ExecutionsRequest(
+            account=self.account, trader=self.trader, first=first, limit=limit, all=all_reports
+        )
+
+        return await self._reads.read_remembered(
+            lambda stub: stub.Executions(request, timeout=ATTEMPT_S), lambda page: page.known_from, FeedsStub
+        )
+
+    async def parties(self, trade_id: int) -> pb.PartiesResponse:
+        """Both reports of a trade, with the accounts that have traded; none if no node keeps it.
+
+        With certificates, only administrators may ask.
+        """
+        request = pb.PartiesRequest(trade_id=trade_id)
+        return await self._reads.read_remembered(
+            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lambda found: not found.reports, FeedsStub
+        )
+
+    async def gateway_sessions(self) -> pb.GatewaySessionsResponse:
+        """All sessions between gateways and their clients."""
+        return await self._reads.read(lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=ATTEMPT_S))
+
+    async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
+        """The price of buying or selling ``quantity`` now."""
+        request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
+        return await self._reads.read(lambda stub: stub.Quote(request, timeout=ATTEMPT_S))
+
+    async def instruments(self) -> pb.InstrumentsResponse:
+        """All instruments."""
+        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
+
+    async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
+        """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""
+        request = pb.InstrumentStatusRequest(symbol=symbol)
+        return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=ATTEMPT_S))
+
+    async def account_status(self) -> pb.AccountResponse:
+        """The account's limits and positions."""
+        request = pb.AccountRequest(account=self.account, trader=self.trader)
+        return await self._reads.read(lambda stub: stub.Account(request, timeout=ATTEMPT_S))
+
+    async def grants(self, trader: str = "") -> pb.GrantsResponse:
+        """Which accounts a trader may act for, or all traders."""
+        request = pb.GrantsRequest(trader=trader)
+        return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
+
+    # --- the journal -----------------------------------------------------------------------
+
+    async def past_reports(self, **query: Unpack[ReportArguments]) -> journal_pb2.ReportPage:
+        """A page of the reports about the account's orders; with ``executions=True``, of its fills.
+
+        :meth:`pages` has all pages.  A query that names a beginning or an id is answered in full, or raises GapError.
+        Any other returns what is kept, with ``complete_since`` if that is not all; GapError if nothing of it is kept.
+        """
+        return await self._journal.reports(self.account, self.trader, **query)
+
+    async def past_orders(self, **query: Unpack[ReportArguments]) -> journal_pb2.ReportPage:
+        """The last report about each order, open or not, by id; times are those of entry.  As :meth:`past_reports`."""
+        return await self._journal.orders(self.account, self.trader, **query)
+
+    async def past_trades(
+        self, symbol: str, *, first_trade_id: int = 0, **page: Unpack[PageArguments]
+    ) -> journal_pb2.TradePage:
+        """A page of the trades of an instrument.  As :meth:`past_reports`."""
+        return await self._journal.trades(symbol, first_trade_id, **page)
+
+    async def candles(
+        self, symbol: str, interval: Duration, *, origin: Time = 0, **page: Unpack[PageArguments]
+    ) -> journal_pb2.CandlePage:
+        """A candle for each ``interval`` of whole seconds that has trades.  As :meth:`past_reports`.
+
+        Candles begin at ``origin`` and at every multiple of the interval from there; ``since`` and ``until`` are
+        compared with their beginnings.
+        """
+        return await self._journal.candles(symbol, interval, origin, **page)
+
+    async def daily_statistics(
+        self, symbol: str, *, origin: Time = 0, **page: Unpack[PageArguments]
+    ) -> journal_pb2.CandlePage:
+        """The :meth:`candles` of whole days, which begin at midnight (UTC) or at the time of day of ``origin``."""
+        return await self.candles(symbol, timedelta(days=1), origin=origin, **page)
+
+    @staticmethod
+    async def pages(query: Callable[P, Awaitable[Page]], *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[Page]:
+        """All pages of a query: ``async for page in reader.pages(reader.past_trades, "ACME", since=noon)``.
+
+        Each is read when it is needed.  ``limit`` is the size of a page.
+        """
+        while True:
+            page = await query(*args, **kwargs)
+            yield page
+            if not page.more:
+                return
+            kwargs["after"] = page.next
+
+    def drop_copy(
+        self,
+        *,
+        after: int = 0,
+        until: int | None = None,
+        commands: bool = False,
+        reports: bool = True,
+        updates: bool = False,
+        gaps: bool = False,
+    ) -> AsyncGenerator[LogEntries]:
+        """Everything that happens in all accounts, once and in order, from the log entry behind the index ``after``.
+
+        It ends with the index ``until``, or else goes on, with an element every few seconds if nothing happens.
+        GapError if no node keeps what comes next; with ``gaps``, an element with ``complete_since`` stands for those
+        entries instead.  With certificates, only administrators may ask.
+        """
+        request = journal_pb2.BatchesRequest(
+            after=after, until=until, commands=commands, reports=reports, updates=updates
+        )
+        return drop_copy(self._nodes, request, has_gaps=gaps)
+
+    async def journal_status(self) -> dict[str, journal_pb2.JournalStatus]:
+        """What each node keeps, by its address; without those that do not answer or have no journal."""
+        return await self._journal.statuses()
+
+    # --- feeds -----------------------------------------------------------------------------
+
+    def follow(self, symbol: str) -> LiveBook:
+        """A book that follows the exchange; see :class:`matchengine.venue.client.live_books.LiveBook`."""
+        return LiveBook(self._nodes, symbol)
+
+    def follow_by_order(self, symbol: str) -> LiveQueues:
+        """The same with each order of the book; see :class:`matchengine.venue.client.live_books.LiveQueues`."""
+        return LiveQueues(self._nodes, symbol)
+
+    def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
+        """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
+
+        They begin after the sequence in ``after``, or now.  GapError if no node keeps what came next.
+        """
+        return trades(self._nodes, symbol, after)
+
+    def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
+        """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
+        return reports(self._nodes, self.account, after, self.trader)
+
+    def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
+        """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.
+
+        With None they begin now.  What no node keeps is left out; the batch after it has ``gap``.  A batch
+        is translated when its ``trades`` are read.
+        """
+        return trade_batches(self._nodes, symbol, after)
+
+    def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
+        """The reports of the account's orders, as :meth:`trade_batches`."""
+        return report_batches(self._nodes, self.account, after, self.trader)
+
+    def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
+        """Reports of many accounts through one stream, which costs far less than :meth:`report_batches` for each.
+
+        ``leader()`` is the address of the leader, which sends them soonest, or ``""``.
+        """
+        return SharedReports(self._nodes, leader)
+
+    def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
+        """As :meth:`instrument_status`, again after each change, and every few seconds.
+
+        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
+        default from now on.  ``gap`` is set if no node knows all of them.
+        """
+        return statuses(self._nodes, symbol, after)
+
+    async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
+        """Each open order of the account, then each order again after every change.
+
+        ``found`` is false when an order has ended.  The ``last_report`` of a change has the order's quantity, average
+        price and attributes.
+        """
+        after: int | None = None
+        tracker = OrderTracker()
+        async for page in self.order_pages():
+            # Reports tell how an order stands, not what has changed, so it does no harm to read some of them twice.
+            after = page.sequence if after is None else after
+            for order in page.orders:
+                tracker.add(order)
+                yield order
+        async with aclosing(self.reports(after=after)) as reports:
+            async for report in reports:
+                if report.order_id:  # the end of a mass cancellation is a report, too
+                    yield tracker.order_after(report)
+
+    async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
+        """What the account has bought less sold, by symbol, again after each change.
+
+        Only instruments with the rule ``positions`` are published.
+        """
+        positions: dict[str, str] | None = None
+        async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:
+            async for batch in batches:
+                changed = {report.symbol: report.position for report in batch.reports if report.position}
+                standing = {position.symbol: position.quantity for position in batch.positions}
+                found = {**(positions or {}), **changed} if batch.reports else standing
+                if found != positions:
+                    positions = found
+                    yield dict(found)
