@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from datetime import timedelta
@@ -81,6 +82,12 @@ class ExchangeReader:
     def cluster(self) -> ClusterIdentity:
         """The cluster to which this client keeps.  Store its ``id`` with a position in a feed or in the journal."""
         return self._channels.cluster
+
+    def for_account(self, account: int, trader: str = "") -> Self:
+        """A reader of another account on the same connections.  It ends with this one, and is not to be closed."""
+        reader = copy.copy(self)
+        reader.account, reader.trader = account, trader
+        return reader
 
     async def close(self) -> None:
         """End the connections."""
