@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from world import Result, World
 
-from matchengine.errors import BusyError, StoppedError
-from matchengine.replication.contracts.backend import Settle
+from matchengine.errors import BusyError, StoppedError, StorageError
+from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, Levels
 from matchengine.replication.raft.log import APPLY_BYTES, APPLY_ENTRIES
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, SnapshotMeta
@@ -124,7 +124,11 @@ class Room:
         """The worker does what waits."""
         while self.work or self.written:
             work, done = (self.work or self.written).pop(0)
-            done(work())
+            try:
+                result = work()
+            except StorageError as error:
+                result = Failure(error)
+            done(result)
 
 
 def test_short_commands_are_executed_at_once_and_nobody_is_asked_to_come_back():

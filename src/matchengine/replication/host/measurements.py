@@ -18,6 +18,7 @@ from google_crc32c import extend
 
 from matchengine.replication.admission.guard import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Entry, Role
@@ -121,6 +122,7 @@ class MeasuredMachine:
 
     def __init__(self, inner: SessionMachine, measurements: Measurements) -> None:
         self._inner = inner
+        self.keeper = keeper_of(inner)
         self._measurements = measurements
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:

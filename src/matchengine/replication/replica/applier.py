@@ -1,7 +1,8 @@
 """Applies committed entries to the state machine, takes and restores its snapshots, and wakes the reads that wait.
 
 A machine's ``snapshot`` and ``restore``, and examinations of it, may take seconds.  They run on the worker, and newly
-committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk.
+committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk, nor for the jobs
+of the machine's keeper, unless that is overfull.
 
 An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
 waits for the end of the command, except a restore, which abandons it.
@@ -17,6 +18,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from matchengine.errors import BusyError, NothingNewError, RefusedError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.contracts.keeper import Job, keeper_of, run_now
 from matchengine.replication.contracts.state_machine import (
     Execution,
     Expanding,
@@ -65,6 +67,7 @@ class Applier:
     ``on_applied(entries, results, index)`` is called after each batch, and without entries after each restore.
     ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
     With ``on_due``, snapshots are not taken by the policy: ``on_due()`` is called once for each that is due.
+    ``on_captured()`` is called when a snapshot's state is frozen, and entries are applied again.
     """
 
     def __init__(
@@ -80,10 +83,12 @@ class Applier:
         on_error: Callable[[Exception], None],
         on_more: Callable[[], None],
         on_due: Callable[[], None] | None = None,
+        on_captured: Callable[[], None] = lambda: None,
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
         self._expanded_size = machine.expanded_size if isinstance(machine, Expanding) else lambda _: 0
+        self._keeper = keeper_of(machine)
         self._worker = worker
         self._snapshots = snapshots
         self._policy = policy
@@ -92,6 +97,7 @@ class Applier:
         self._on_error = on_error
         self._on_more = on_more
         self._on_due = on_due
+        self._on_captured = on_captured
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
@@ -179,6 +185,8 @@ class Applier:
             self._on_more()
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
+        if not self.applied and not self._keep(self._keeper.resume):
+            return
         if self._interruptible is not None:
             self._execute(entries)
             return
@@ -238,10 +246,33 @@ class Applier:
 
     def _passed(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
         self._note(entries)
+        if self._begun is None and not self._keep(self._keeper.passed):
+            return
         self._report_applied(entries, results)
         while self._queries and self._begun is None and self._queries[0].behind <= self.applied:
             self._examine(self._queries.popleft())
         self._snapshot_if_due()
+
+    def _keep(self, tell: Callable[[Index], Job | None]) -> bool:
+        """Tell the keeper the applied index, and have its job done; False if that has stopped the node."""
+        try:
+            job = tell(self.applied)
+        except Exception as error:  # noqa: BLE001 - its files would lack entries without saying so
+            self._on_error(error)
+            return False
+        self._write(job)
+        return True
+
+    def _write(self, job: Job | None) -> None:
+        def written(failure: Failure | None) -> None:
+            if failure is not None:
+                self._on_error(failure.error)
+                return
+            self._ask_for_more()
+            self._snapshot_if_due()
+
+        if job is not None and not self._stopped:
+            self._worker.write(job, written)
 
     def _report_applied(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
         self._on_applied(entries, results, self.applied)
@@ -260,8 +291,11 @@ class Applier:
 
     @property
     def _stands_still(self) -> bool:
-        """Whether the worker uses the machine, so that no entry may be applied."""
-        return self.restoring or self._capturing or bool(self._examiners)
+        """Whether no entry may be applied: the worker uses the machine, or the keeper's jobs have to catch up."""
+        if self.restoring or self._capturing or self._examiners:
+            return True
+        # The jobs wait behind a snapshot, which may take seconds.  None begins while the keeper is overfull.
+        return self._keeper.is_overfull and not self._persisting
 
     # --- reading ---------------------------------------------------------------------------
 
@@ -331,7 +365,7 @@ class Applier:
             self._on_due()
 
     def _begin_snapshot(self) -> None:
-        if not self.is_readable or self._warming or self._capturing or self._persisting:
+        if not self.is_readable or self._warming or self._capturing or self._persisting or self._keeper.is_overfull:
             return
         # With ``on_due``, the owner has chosen the index of the snapshot, so no entry may be applied before it.
         size = 0 if self._is_warm or self._on_due is not None else bytes_to_copy(self._machine)
@@ -358,17 +392,16 @@ class Applier:
         self._head_start = 0.0
         self._served, self._asked = self._asked, []
 
-        def captured(chunks: Iterator[bytes] | Failure | None) -> None:
+        def captured(frozen: Callable[[], SnapshotMeta] | Failure) -> None:
             self._capturing = False
             if self._stopped:
                 return
-            if chunks is None:  # from a machine without type checks
-                chunks = Failure(TypeError("snapshot: the state machine returned None"))
-            if isinstance(chunks, Failure):
-                self._on_error(chunks.error)
+            if isinstance(frozen, Failure):
+                self._on_error(frozen.error)
                 return
+            self._on_captured()
             # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
-            self._worker.write(lambda: write_snapshot(self._snapshots, meta, chunks), persisted)
+            self._worker.write(frozen, persisted)
             self._ask_for_more()
 
         def persisted(written: SnapshotMeta | Failure) -> None:
@@ -385,7 +418,7 @@ class Applier:
                 done(outcome)
             self._snapshot_if_due()
 
-        self._worker.run(self._machine.snapshot, captured)
+        self._worker.run(lambda: freeze(self._machine, self._snapshots, meta, meta.index), captured)
 
     # --- restoring -------------------------------------------------------------------------
 
@@ -401,10 +434,16 @@ class Applier:
         self.restoring = True
         self._restored = meta
 
-        def restored(ended: Failure | None) -> None:
+        def restore() -> Job | None:
+            self._machine.restore(self._snapshots.open(meta))
+            return self._keeper.resume(meta.index)
+
+        def restored(ended: Job | Failure | None) -> None:
+            if not isinstance(ended, Failure):
+                self._write(ended)
             if self._restored is not meta:
                 return  # a newer snapshot has come meanwhile, and is restored now
-            if ended is not None:
+            if isinstance(ended, Failure):
                 self._on_error(ended.error)
                 return
             self._stand_at(meta)
@@ -414,7 +453,7 @@ class Applier:
             self._ask_for_more()
             self._snapshot_if_due()  # may have been requested during the restore
 
-        self._worker.run(lambda: self._machine.restore(self._snapshots.open(meta)), restored)
+        self._worker.run(restore, restored)
 
     def _stand_at(self, meta: SnapshotMeta) -> None:
         self.restoring = False
@@ -447,6 +486,22 @@ def _with_gaps(entries: tuple[Entry, ...], commands: list[Entry], results: Itera
 
 def _being_replaced() -> BusyError:
     return BusyError("the state machine is being replaced by a snapshot")
+
+
+def freeze(
+    machine: StateMachine, snapshots: SnapshotStore, meta: SnapshotMeta, committed: Index
+) -> Callable[[], SnapshotMeta]:
+    """Copy the state; returns what writes the keeper's files and then the snapshot, while entries are applied."""
+    chunks: Iterator[bytes] | None = machine.snapshot()
+    if chunks is None:  # from a machine without type checks
+        raise TypeError("snapshot: the state machine returned None")
+    job = keeper_of(machine).seal(meta.index, committed)
+
+    def write() -> SnapshotMeta:
+        run_now(job)
+        return write_snapshot(snapshots, meta, chunks)
+
+    return write
 
 
 def write_snapshot(snapshots: SnapshotStore, meta: SnapshotMeta, chunks: Iterator[bytes]) -> SnapshotMeta:

@@ -10,10 +10,11 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
 
+from matchengine.replication.contracts.keeper import keeper_of, run_now
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, SnapshotMeta, Term
-from matchengine.replication.replica.applier import write_snapshot
+from matchengine.replication.replica.applier import freeze
 
 _BATCH: Final = 1024
 #: Index of the first configuration of a new cluster.
@@ -40,13 +41,15 @@ def recover(
     index, term = last_position(restored)
     if index == 0:
         raise ValueError("the node has neither entries nor a snapshot")
-    start = 0
+    start, keeper = 0, keeper_of(machine)
     if restored.snapshot is not None:
         start = restored.snapshot.index
         machine.restore(snapshots.open(restored.snapshot))
+    run_now(keeper.resume(start))
     for commands in _batches(e for e in restored.entries if e.index > start and e.type is EntryType.COMMAND):
         machine.apply(commands)
-    return write_snapshot(snapshots, SnapshotMeta(index, term, configuration, _CONFIGURATION_INDEX), machine.snapshot())
+        run_now(keeper.passed(commands[-1].index))
+    return freeze(machine, snapshots, SnapshotMeta(index, term, configuration, _CONFIGURATION_INDEX), start)()
 
 
 def _batches(entries: Iterator[Entry]) -> Iterable[list[Entry]]:

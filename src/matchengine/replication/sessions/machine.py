@@ -11,6 +11,7 @@ import msgspec
 
 from matchengine.errors import NewerVersionError
 from matchengine.replication.auth.identity import owner_of
+from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.levels import (
     CLUSTER_IDENTITY,
     COMPRESSED_COMMANDS,
@@ -74,6 +75,7 @@ class SessionMachine:
     def __init__(self, inner: StateMachine, limits: SessionLimits | None = None) -> None:
         """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour."""
         self.inner: Final = inner
+        self.keeper: Final = keeper_of(inner)
         self._begin_inner = _beginning_of(inner)
         self._limits = limits
         self._table = self._new_table(0)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from queue import SimpleQueue
 from typing import Final
 
@@ -74,16 +74,14 @@ class SnapshotConnection:
 
 
 class BridgeSnapshots:
-    """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` whose files belong to the Raft process.
+    """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` whose files belong to the Raft process."""
 
-    ``captured`` is called on the loop when the machine has returned its snapshot.
-    """
-
-    def __init__(self, loop: asyncio.AbstractEventLoop, captured: Callable[[int], None]) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._captured = captured
         self._capture = 0
         self._arrivals: SimpleQueue[SnapshotConnection | None] = SimpleQueue()
+        #: Those of the snapshot that is written next; a further request may come before that has begun.
+        self._captured = self._arrivals
         self._incoming: SnapshotConnection | None = None
         self._open: set[SnapshotConnection] = set()
 
@@ -93,6 +91,11 @@ class BridgeSnapshots:
         """The next snapshot of the machine is for this request."""
         self._capture = capture
         self._arrivals = SimpleQueue()
+
+    def captured(self) -> int:
+        """The machine has returned its snapshot; returns the number of the request."""
+        self._captured = self._arrivals
+        return self._capture
 
     def arrived(self, capture: int, stream: SnapshotConnection) -> None:
         """The Raft process is ready for the snapshot; it is not sent if it was given up."""
@@ -138,10 +141,8 @@ class BridgeSnapshots:
     # --- the worker's side -----------------------------------------------------------------
 
     def create(self, meta: SnapshotMeta) -> _StreamSink:
-        """Report that the snapshot is ready, and wait for the Raft process to fetch it; RefusedError if it does not."""
-        arrivals = self._arrivals  # the next request may replace it as soon as this snapshot is reported
-        self._loop.call_soon_threadsafe(self._captured, self._capture)
-        stream = arrivals.get()
+        """Wait for the Raft process to fetch the captured snapshot; RefusedError if it does not."""
+        stream = self._captured.get()
         if stream is None:
             raise RefusedError("the snapshot was given up")
         return _StreamSink(self, stream, meta)

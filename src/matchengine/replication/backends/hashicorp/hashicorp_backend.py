@@ -71,6 +71,7 @@ from matchengine.replication.contracts.backend import (
     Settle,
     refusal_error,
 )
+from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
 from matchengine.replication.raft.ready import SoftState
@@ -84,7 +85,7 @@ from matchengine.replication.raft.types import (
 )
 from matchengine.replication.replica.applier import Applier
 from matchengine.util.answers import Answer
-from matchengine.util.shielding import shield_opening
+from matchengine.util.shielding import shield, shield_opening
 
 logger = logging.getLogger(__name__)
 
@@ -136,7 +137,10 @@ class HashicorpBackend:
         binary = find_binary(self._config.engine_program)
         self._data_dir = await shield_opening(asyncio.to_thread(open_directory, self._config))
         self._kept.callback(self._data_dir.close)
+        keeper = keeper_of(self._machine)
+        self._kept.callback(keeper.close)
         try:
+            await shield(asyncio.to_thread(keeper.open, self._data_dir.path, self._config.id, lambda: self.cluster_id))
             self._begin(binary)
         except BaseException:
             self._kept.close()
@@ -154,7 +158,7 @@ class HashicorpBackend:
         self._open_sockets(self._data_dir.path / "run")
         self._worker = WorkerThread(self._loop)
         self._kept.callback(self._worker.close)
-        self._snapshots = BridgeSnapshots(self._loop, self._captured)
+        self._snapshots = BridgeSnapshots(self._loop)
         self._kept.callback(self._snapshots.close)
         self._applier = self._make_applier()
         self._ready: asyncio.Future[None] = self._loop.create_future()
@@ -186,6 +190,7 @@ class HashicorpBackend:
             on_error=self._failed,
             on_more=self._go_on_soon,
             on_due=self._ask_for_snapshot,
+            on_captured=self._captured,
         )
 
     @property
@@ -394,8 +399,9 @@ class HashicorpBackend:
             self._snapshots.restored()
         self._send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
 
-    def _captured(self, capture: int) -> None:
-        self._send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(capture)))
+    def _captured(self) -> None:
+        # Not from the writing thread, which may be busy: the Raft process hands over no entry until it gets this.
+        self._send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(self._snapshots.captured())))
 
     def _restore(self, hello: frames.Hello, stream: SnapshotConnection) -> None:
         self._snapshots.give_up()  # the worker has to be free for the restore

@@ -22,6 +22,7 @@ from matchengine.replication.backends.native.measured_network import MeasuredNet
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
+from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig
@@ -83,11 +84,19 @@ class NativeBackend:
             # A cancelled start ends when no thread uses the files any more.
             self._build(await self._found(await shield(asyncio.to_thread(self._restore))))
         except BaseException:
-            self._storage.close()
+            self._close_files()
             raise
 
     def _restore(self) -> Restored:
-        return recover_if_asked(self._storage, self._storage.restore(), self._config, self._machine)
+        restored = self._storage.restore()
+        keeper_of(self._machine).open(self._storage.data_dir.path, self._config.id, lambda: self.cluster_id)
+        return recover_if_asked(self._storage, restored, self._config, self._machine)
+
+    def _close_files(self) -> None:
+        try:
+            keeper_of(self._machine).close()
+        finally:
+            self._storage.close()
 
     async def _found(self, restored: Restored) -> Restored:
         """The founding state instead of ``restored`` if this node founds a cluster now."""
@@ -198,7 +207,7 @@ class NativeBackend:
         self._worker.close()
         # A snapshot that is being written has its file in the directory.
         if await self._disk.close() and await self._worker.wait_written():
-            await asyncio.to_thread(self._storage.close)
+            await asyncio.to_thread(self._close_files)
 
     # --- driving the replica ---------------------------------------------------------------
 
