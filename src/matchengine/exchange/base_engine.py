@@ -98,15 +98,13 @@ class BaseEngine(ABC):
         """The delisted instrument that had the same symbol last, or None."""
         return self._table.before(instrument)
 
+    @abstractmethod
     def execute(self, batch: bytes, time_ns: int) -> bytes:
         """Execute one packed batch at the leader's stamp, in nanoseconds; time never goes back.
 
         :mod:`matchengine.exchange.layout` describes batch and answer.  Invalid bytes are answered with a rejection.
         Only a newer layout version raises an error, NewerLayoutError, and changes nothing.
         """
-        answer, orders = self._receive(batch, time_ns)
-        # What comes before the answer are pauses, which this caller does not need.
-        return self._execute_orders(orders) if answer is None else next(filter(None, answer))
 
     def _receive(self, batch: bytes, time_ns: int) -> tuple[Iterator[bytes | None] | None, bytes]:
         """Check a batch and set the time; returns what executes it: it yields None after each piece, then the answer.
@@ -238,10 +236,6 @@ class BaseEngine(ABC):
         if not self._level <= level <= NEWEST_LEVEL:
             raise ValueError(f"level {level} is not one from {self._level} to {NEWEST_LEVEL}")
         self._level = level
-
-    @abstractmethod
-    def _execute_orders(self, batch: bytes) -> bytes:
-        """Execute the command records of a batch; returns the answer."""
 
     @abstractmethod
     def _is_open(self, account: int, cl_ord_id: int) -> bool:

@@ -39,6 +39,9 @@ POSITION_BYTES: Final = 24
 WAITS: Final = 1
 SELF_TRADE_BITS: Final = 7 * OrderFlag.SELF_TRADE
 
+#: ExecType (FIX 150) of a full report that tells the state of an open order.  No feed has such a one.
+ORDER_STATUS: Final = ord("I")
+
 _FIXED: Final = struct.Struct(REPORT.format + HEAD.format[1:])
 _REPORT_FIELDS: Final = len(ReportRecord.__struct_fields__)
 #: Where ``size`` and ``parts`` are among the fields of ``_FIXED``.

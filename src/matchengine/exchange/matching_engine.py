@@ -17,6 +17,7 @@ from matchengine.exchange.codec import (
     answer_header,
     pack_answer_header,
 )
+from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.grants import AccountRange, Grants
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.kernel.codes import A_DAY, AUCTION_ONLY, OPENING_ONLY
@@ -27,7 +28,10 @@ from matchengine.exchange.kernel.frozen_unseen import FrozenUnseen
 from matchengine.exchange.kernel.kernel import Kernel
 from matchengine.exchange.kernel.own_reports import OwnReports
 from matchengine.exchange.kernel.unseen_orders import FOR_CLOSE, offset_of, reference_of
+from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position, Quote
+from matchengine.exchange.recorder import Recorder
+from matchengine.exchange.recording import Recording, plain_seeds, seed_of
 from matchengine.exchange.snapshot import (
     ORDER,
     STEP,
@@ -41,8 +45,19 @@ from matchengine.exchange.snapshot import (
     encode_steps,
     encode_timers,
     encode_turn,
+    orders_in,
 )
-from matchengine.exchange.types import FLOATING, MAX_INT64, Limit, Phase, Reason, Rule, Side, TimeInForce
+from matchengine.exchange.types import (
+    FLOATING,
+    MAX_INT64,
+    RECORDED_ORDERS,
+    Limit,
+    Phase,
+    Reason,
+    Rule,
+    Side,
+    TimeInForce,
+)
 
 #: Whether the kernel is compiled.  If not, its results are the same, and it is more than a hundred times slower.
 IS_COMPILED: Final = not isinstance(Kernel.step, FunctionType)
@@ -50,6 +65,7 @@ IS_COMPILED: Final = not isinstance(Kernel.step, FunctionType)
 if IS_COMPILED:
     from matchengine.exchange.kernel import fast_path
 _FAST_PATH: Final = fast_path.run if IS_COMPILED else None
+_RECORDER: Final = Recorder
 #: Work per step: this many fills, or a quarter as many commands.  It takes 1 to 2 ms, or several if every order is in
 #: another part of the memory.  A batch of 1,000 orders nearly always fits, because a node pauses between steps.
 _WORK: Final = 5120 if IS_COMPILED else 512
@@ -71,7 +87,7 @@ class MatchingEngine(BaseEngine):
     grows with its result; for prices that is the number of levels, not of orders.  ``seed`` is for the hash table of
     the clients' order ids.  If it is secret, clients cannot choose ids that collide.  No answer and no state depends
     on it.
-    ``is_recorded`` says whether :meth:`take_updates` will be called.
+    ``is_recorded`` says whether the engine makes book updates and full reports.
     """
 
     def __init__(self, seed: int = 0, *, level: int = NEWEST_LEVEL, is_recorded: bool = False) -> None:
@@ -79,6 +95,10 @@ class MatchingEngine(BaseEngine):
         self._seed = seed & MAX_INT64
         self._is_recorded = is_recorded
         self._kernel = self._new_kernel(level)
+        self._recording = self._new_recording()
+
+    def _new_recording(self) -> Recording | None:
+        return Recording(_RECORDER(self._seed)) if self._is_recorded else None
 
     def _new_kernel(self, level: int) -> Kernel:
         kernel = Kernel(self._seed, self._is_recorded, _FAST_PATH)
@@ -87,12 +107,26 @@ class MatchingEngine(BaseEngine):
 
     def raise_level(self, level: int) -> None:
         """See :meth:`BaseEngine.raise_level`."""
+        before = self.level
         super().raise_level(level)
         self._kernel.set_level(level)
+        # Nodes know more or less of the open orders, depending on their last restore.  From now on all know the same.
+        if self._recording is not None and before < RECORDED_ORDERS <= level:
+            self._recording.seeds = self._seeds(self.time)
 
     # --- changes ---------------------------------------------------------------------------
 
-    def begin(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None) -> BatchExecution:
+    def execute(self, batch: bytes, time_ns: int, index: int = 0) -> bytes:
+        """See :meth:`BaseEngine.execute`; ``index`` is that of the log entry, for full reports."""
+        execution = self.begin(batch, time_ns, None, index)
+        while (chunks := execution.step()) is None:
+            pass
+        # Nearly every answer is one chunk, which is passed on without a copy.
+        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
+
+    def begin(
+        self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None, index: int = 0
+    ) -> BatchExecution:
         """Begin to execute a batch in steps; the errors and the answer are those of :meth:`execute`.
 
         Until the last step no other method may be called, because a command may be executed only in part.  If an
@@ -101,24 +135,32 @@ class MatchingEngine(BaseEngine):
         With ``granted``, the answer has reports only of these accounts, and of those that their commands name.
         """
         answer, orders = self._receive(batch, time_ns)
+        if self._recording is not None:
+            self._recording.begin(orders, self._level, index, self._time, self.client_ids.text)
         if answer is None:
             self._begin_orders(orders)
-        return BatchExecution(self._kernel, answer, granted)
+        return BatchExecution(self._kernel, answer, granted, self._recording)
 
     def begin_few(
-        self, batch: bytes, time_ns: int, granted: list[AccountRange] | None
+        self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int = 0
     ) -> tuple[bytes, tuple[bytes, ...]] | BatchExecution:
         """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`.
 
         If the batch needs little work, and has no notices and no phases, this returns all its reports as an answer, and
         its book updates.  :meth:`for_sender` then has the answer for ``granted``.
         """
+        kernel, recording = self._kernel, self._recording
+        if recording is not None and recording.seeds is not None:
+            return self.begin(batch, time_ns, granted, index)
         # The same rule of time as in ``_receive``.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
-        kernel = self._kernel
+        if recording is not None:
+            recording.begin(batch, self._level, index, self._time, self.client_ids.text)
         done = kernel.execute(batch, BATCH_HEADER_BYTES, self._time, _LITTLE_WORK)
-        return done or BatchExecution(kernel, None, granted)
+        if done and recording is not None:
+            recording.record_few(done[0])
+        return done or BatchExecution(kernel, None, granted, recording)
 
     def for_sender(self, reports: bytes, granted: list[AccountRange]) -> bytes:
         """The answer of :meth:`begin`, from the reports that :meth:`begin_few` has just returned."""
@@ -129,17 +171,26 @@ class MatchingEngine(BaseEngine):
     def _begin_orders(self, batch: bytes) -> None:
         self._kernel.begin(batch, BATCH_HEADER_BYTES, self._time)
 
-    def _execute_orders(self, batch: bytes) -> bytes:
-        self._begin_orders(batch)
-        execution = BatchExecution(self._kernel, None, None)
-        while (chunks := execution.step()) is None:
-            pass
-        # Nearly every answer is one chunk, which is passed on without a copy.
-        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
-
     def take_notices(self) -> tuple[bytes, ...]:
         """Reports about orders that ended by time before the last batch, in the form of an answer; usually empty."""
-        return self._kernel.take_notices()
+        if self._recording is None:
+            return self._kernel.take_notices()
+        notices, self._recording.notices = self._recording.notices, ()
+        return notices
+
+    def take_full_reports(self) -> tuple[bytes, ...]:
+        """Those of the last batch, its notices first, in chunks of at most 1 MiB; empty unless ``is_recorded``."""
+        if self._recording is None:
+            return ()
+        chunks, self._recording.full_reports = self._recording.full_reports, ()
+        return chunks
+
+    def take_sequences(self) -> list[tuple[int, int, int]]:
+        """(instrument, its sequence before the last batch, and now) for those that it has moved; as above."""
+        if self._recording is None:
+            return []
+        moved, self._recording.sequences = self._recording.sequences, []
+        return moved
 
     def take_phases(self) -> list[tuple[int, int]]:
         """(instrument, phase) for each phase that has begun since the last call; as :meth:`take_updates`."""
@@ -176,12 +227,41 @@ class MatchingEngine(BaseEngine):
     def _continue_sequence(self, instrument: int) -> None:
         # Only the numbers go on.  Otherwise a symbol that is listed again begins like a new one.
         self._kernel.set_book(len(self._table), self._kernel.book_sequence(instrument), 0)
+        if self._recording is not None:
+            _tell_instrument(self._recording.recorder, self._kernel, len(self._table))
 
     def _replace_instrument(self, instrument: int, units: Ratios) -> Generator[None, None, bool]:
         relisting = self._kernel.begin_relisting(instrument, *units)
         while (is_replaced := self._kernel.go_on_relisting(relisting, _WORK)) is None:
             yield
+        if is_replaced and self._recording is not None:
+            yield from self._follow_replacement(self._recording.recorder, instrument)
         return is_replaced
+
+    def _follow_replacement(self, recorder: Recorder, old: int) -> Iterator[None]:
+        """Tell the recorder what the next instrument has taken over, in its units."""
+        new = len(self._table) + 1
+        _tell_instrument(recorder, self._kernel, new)
+        for place, account in enumerate(recorder.holders(old), 1):
+            found = self._kernel.position(signed(account, TWO_32), new)
+            assert found is not None
+            recorder.set_position(account, new, _net(found[1]))
+            if not place % _PIECE:
+                yield
+
+    def _seeds(self, now: int) -> Iterator[bytes]:
+        """What the books know of all open orders, as the recorder takes it in, some at a time."""
+        kernel = self._kernel
+        frozen = kernel.freeze()
+        while frozen.copy_next():
+            pass
+        unseen = _blocks(kernel.freeze_unseen(frozen))
+        for plain, others in orders_in(_blocks(frozen), unseen, len(self._table)):
+            if plain:
+                yield plain_seeds(plain)
+            for start in range(0, len(others), _PIECE):
+                orders = (self._open_order(kernel.find_id(each), now) for each in others[start : start + _PIECE])
+                yield b"".join([seed_of(order, self.order_by_id(order.partner)) for order in orders if order])
 
     # --- state as a whole ------------------------------------------------------------------
 
@@ -212,13 +292,17 @@ class MatchingEngine(BaseEngine):
         The call copies the kernel's arrays and lets other threads run between two of them.  The chunks are made on
         demand, from some thousand orders at a time.
         """
-        header = encode_header(self.level, self.time, self._kernel.pack_statistics(self.time))
+        recording = self._recording if self.level >= RECORDED_ORDERS else None
+        statistics = self._kernel.pack_statistics(self.time)
+        header = encode_header(self.level, self.time, statistics, has_recorded=recording is not None)
         sessions = self.gateway_sessions.pack() if self.level > 3 else b""
-        return _chain(header + sessions, self._state())
+        recorded = () if recording is None else recording.snapshot()
+        return _chain(header + sessions, itertools.chain(self._state(), recorded))
 
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`snapshot` needs for its copies of the orders."""
-        return int(self._kernel.freeze().size())
+        recording = self._recording if self.level >= RECORDED_ORDERS else None
+        return int(self._kernel.freeze().size()) + (0 if recording is None else recording.recorder.bytes_to_copy())
 
     def _state(self) -> Iterator[bytes]:
         """The state at the time of this call, without the exchange time."""
@@ -266,18 +350,16 @@ class MatchingEngine(BaseEngine):
         """Replace the whole state, feature level included, by a snapshot's; ValueError, and no change, for others."""
         reader = ExchangeSnapshotReader(chunks)
         # A new kernel, which takes the place of the old one only after the last byte was valid.
-        kernel = self._new_kernel(reader.level)
+        kernel, recording = self._new_kernel(reader.level), self._new_recording()
+        recorder = None if recording is None else recording.recorder
         # First of all, because no order may have a later id.
         kernel.set_counters(reader.last_order_id, reader.last_trade_id)
         for _ in reader.table.all():
             kernel.open_book()
         if reader.level:
-            for instrument, book in enumerate(reader.books(), 1):
-                kernel.set_book(instrument, *book)
-            for block in reader.accounts():
-                kernel.load_accounts(block)
+            _load_sequences(kernel, recorder, reader)
         if reader.level > 1:
-            _load_settings(kernel, reader)
+            _load_settings(kernel, recorder, reader)
         client_ids = self.client_ids.restored(reader.client_ids() if reader.level > 1 else iter(()))
         grants = reader.grants() if reader.level > 1 else Grants()
         if reader.level > 2:
@@ -294,12 +376,17 @@ class MatchingEngine(BaseEngine):
                 kernel.load_trails(block)
         while not kernel.finish_loading(_PIECE):
             pass
+        _load_recorded(kernel, recording, reader)
         reader.finish()
         _check_symbols(reader, kernel)
         # Others may be listed now, so those who follow instruments have to look again.
         self.listings += 1
         self._kernel, self._table, self._time, self._level = kernel, reader.table, reader.time, reader.level
         self.client_ids, self.grants, self.gateway_sessions = client_ids, grants, reader.gateway_sessions
+        self._recording = recording
+        if recording is not None and not reader.has_recorded:
+            recording.seeds = self._seeds(self.time)
+            recording.settle()
 
     def check(self) -> None:
         """Check the kernel's data structures; AssertionError if they are inconsistent.  For tests."""
@@ -416,6 +503,15 @@ class MatchingEngine(BaseEngine):
             return None
         return self._open_order(self._kernel.find_id(signed(order_id, TWO_64)))
 
+    def order_status(self, order: OpenOrder, index: int = 0) -> FullReport:
+        """A full report with the state of an order that is open now; RuntimeError unless ``is_recorded``.
+
+        It has the type :data:`~.full_reports.ORDER_STATUS`, and no sequence.
+        """
+        if self._recording is None:
+            raise RuntimeError("only an engine that is made with is_recorded has full reports")
+        return self._recording.status(order, index, self._time, self.client_ids.text)
+
     def book_sequence(self, instrument: int) -> int:
         """The number of the last report about an instrument; KeyError for an unknown one.
 
@@ -462,7 +558,7 @@ class MatchingEngine(BaseEngine):
         # The kernel numbers the sides of all books: those of instrument n are 2n (bids) and 2n + 1 (asks).
         return 2 * instrument + (side == Side.SELL)
 
-    def _open_order(self, slot: int) -> OpenOrder | None:
+    def _open_order(self, slot: int, now: int | None = None) -> OpenOrder | None:
         if not slot:
             return None
         order_id, account, cl_ord_id, side, price, leaves, cum, stop, group = self._kernel.order(slot)
@@ -483,7 +579,7 @@ class MatchingEngine(BaseEngine):
             stop,
             peg,
             offset,
-            time_in_force=auction or self._time_in_force(end),
+            time_in_force=auction or _time_in_force(end, self.time if now is None else now),
             expire_time=0 if auction else end,
             display=display,
             trail=trail,
@@ -500,10 +596,11 @@ class MatchingEngine(BaseEngine):
             return TimeInForce.AT_THE_OPENING
         return TimeInForce.AT_THE_CLOSE if choice == AUCTION_ONLY or group == FOR_CLOSE else None
 
-    def _time_in_force(self, end: int) -> TimeInForce:
-        if not end:
-            return TimeInForce.GTC
-        return TimeInForce.DAY if end % A_DAY == 0 and end - self.time <= A_DAY else TimeInForce.GTD
+
+def _time_in_force(end: int, now: int) -> TimeInForce:
+    if not end:
+        return TimeInForce.GTC
+    return TimeInForce.DAY if end % A_DAY == 0 and end - now <= A_DAY else TimeInForce.GTD
 
 
 class BatchExecution:
@@ -512,33 +609,44 @@ class BatchExecution:
     When it has finished, ``reports`` is the answer with all reports, also those that the sender does not get.
     """
 
-    __slots__ = ("_answer", "_for_sender", "_granted", "_kernel", "reports")
+    __slots__ = ("_answer", "_granted", "_kernel", "_last_steps", "_recording", "reports")
 
     def __init__(
-        self, kernel: Kernel, answer: Iterator[bytes | None] | None, granted: list[AccountRange] | None
+        self,
+        kernel: Kernel,
+        answer: Iterator[bytes | None] | None,
+        granted: list[AccountRange] | None,
+        recording: Recording | None,
     ) -> None:
         self._granted = granted
         self._kernel = kernel
         self._answer = answer
-        self._for_sender: Iterator[tuple[bytes, ...] | None] | None = None
+        self._recording = recording
+        self._last_steps: Iterator[tuple[bytes, ...] | None] | None = None
         self.reports: tuple[bytes, ...] = ()
 
     def step(self) -> tuple[bytes, ...] | None:
         """Execute the next commands and fills; returns the answer in chunks of at most 1 MiB, or None if unfinished."""
-        if self._for_sender is not None:
-            return next(self._for_sender)
-        if self._answer is not None:
-            answer = next(self._answer)
-            self.reports = () if answer is None else (answer,)
-            return self.reports or None
-        if not self._kernel.step(_WORK):
+        if self._last_steps is not None:
+            return next(self._last_steps)
+        kernel, recording = self._kernel, self._recording
+        if recording is not None and recording.seed_more():
             return None
-        self.reports = self._kernel.finish()
-        own = self._kernel.own_reports(BATCH_HEADER_BYTES, self._granted)
-        if own is None:
-            return self.reports
-        self._for_sender = _picked(own, self.reports)
-        return next(self._for_sender)
+        if self._answer is not None:
+            if (answer := next(self._answer)) is None:
+                return None
+            self.reports, own = (answer,), None
+        elif kernel.step(_WORK):
+            self.reports, own = kernel.finish(), kernel.own_reports(BATCH_HEADER_BYTES, self._granted)
+        else:
+            return None
+        steps = iter((self.reports,)) if own is None else _picked(own, self.reports)
+        if recording is not None:
+            # The answers to definitions and to changes of sessions have no reports.
+            reports = self.reports if self.reports[0][1] == KIND_ORDERS else ()
+            steps = itertools.chain(recording.record(kernel.take_notices(), reports), steps)
+        self._last_steps = steps
+        return next(steps)
 
 
 def _picked(own: OwnReports, answer: tuple[bytes, ...]) -> Iterator[tuple[bytes, ...] | None]:
@@ -559,7 +667,16 @@ def _answer_with(answer: bytes, picked: list[bytes]) -> tuple[bytes, ...]:
     return (header + picked[0], *filter(None, picked[1:]))
 
 
-def _load_settings(kernel: Kernel, reader: ExchangeSnapshotReader) -> None:
+def _load_sequences(kernel: Kernel, recorder: Recorder | None, reader: ExchangeSnapshotReader) -> None:
+    for instrument, book in enumerate(reader.books(), 1):
+        kernel.set_book(instrument, *book)
+    for block in reader.accounts():
+        kernel.load_accounts(block)
+        if recorder is not None:
+            recorder.load_accounts(block)
+
+
+def _load_settings(kernel: Kernel, recorder: Recorder | None, reader: ExchangeSnapshotReader) -> None:
     """What comes before the client ids, from level 2 on."""
     kernel.load_statistics(reader.statistics, reader.time)
     kernel.load_rules(reader.rules())
@@ -567,6 +684,30 @@ def _load_settings(kernel: Kernel, reader: ExchangeSnapshotReader) -> None:
     kernel.load_limits(reader.limits())
     for (account, instrument, *limits), sums in reader.positions():
         kernel.load_position(signed(account, TWO_32), instrument, limits, sums)
+        if recorder is not None:
+            recorder.set_position(account, instrument, _net(sums))
+
+
+def _net(sums: list[int]) -> int:
+    """What was bought less sold, from the sums of a position."""
+    return sums[0] - sums[2]
+
+
+def _load_recorded(kernel: Kernel, recording: Recording | None, reader: ExchangeSnapshotReader) -> None:
+    """What comes behind the state, which the kernel has taken in."""
+    if recording is None:
+        for _ in reader.recorded():
+            pass
+        return
+    for instrument in reader.table.all():
+        _tell_instrument(recording.recorder, kernel, instrument.number)
+    if reader.has_recorded:
+        recording.restore(reader.recorded(), kernel.find_id, kernel.open_orders())
+
+
+def _tell_instrument(recorder: Recorder, kernel: Kernel, number: int) -> None:
+    rules = (kernel.rule(number, rule) for rule in (Rule.POSITIONS, Rule.MAKER_FEE, Rule.TAKER_FEE))
+    recorder.set_instrument(number, kernel.book_sequence(number), *rules)
 
 
 def _load_unseen(kernel: Kernel, reader: ExchangeSnapshotReader) -> None:

@@ -56,6 +56,12 @@ _SWITCHES = (
 class ReferenceEngine(ReferenceTrading):
     """Answers as :class:`matchengine.exchange.matching_engine.MatchingEngine` does; its cost grows with the book."""
 
+    def execute(self, batch: bytes, time_ns: int) -> bytes:
+        """See :meth:`BaseEngine.execute`."""
+        answer, orders = self._receive(batch, time_ns)
+        # What comes before the answer are pauses, which this caller does not need.
+        return self._execute_orders(orders) if answer is None else next(filter(None, answer))
+
     def _execute_orders(self, batch: bytes) -> bytes:
         # What comes about by time is reported apart from the answer.
         self._reports = self.notices = []

@@ -2,7 +2,7 @@
 
 ::
 
-    snapshot   = magic | u16 format | i64 exchange time (ns) | statistics | sessions | state
+    snapshot   = magic | u16 format | i64 exchange time (ns) | statistics | sessions | state | recorded
     statistics = u32 instruments | (u32 instrument | i64 open | i64 high | i64 low | i64 volume)*, of this day
     sessions   = u64 last epoch | u32 sessions of gateways
                  | (change that stores one, as in :mod:`matchengine.exchange.layout`)*, by name
@@ -29,6 +29,7 @@
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention
     trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the first to be moved first
+    recorded   = (u32 bytes | up to 4,096 orders, as :mod:`matchengine.exchange.recorder` has them)* | u32 0, by id
 
 The key is the price, or the stop price of a waiting order, and is negated for bids and for stops to sell.  An order
 whose ``cum`` is below 0 has terms, and has executed -1 - ``cum``.  If a waiting order was reached while orders were
@@ -36,10 +37,11 @@ collected (from level 4 on), its key is that of the first stop price to be reach
 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
 endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
-3 has neither ``steps`` nor ``unseen``, and format 4 has no ``sessions``.
+3 has neither ``steps`` nor ``unseen``, and format 4 has no ``sessions``.  Only an engine that records writes
+``recorded``, from format 8 on, and then adds 32,768 to the format.
 
-The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time and statistics, it does not
-depend on how commands were batched and stamped.
+The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time, statistics and
+``recorded``, it does not depend on how commands were batched and stamped, nor on whether an engine records.
 """
 
 from __future__ import annotations
@@ -54,7 +56,7 @@ from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_ACCOUNTS, MAX_INSTRUMENTS
-from matchengine.exchange.types import MAX_INT64, MAX_RANGES, Rule
+from matchengine.exchange.types import MAX_INT64, MAX_RANGES, RECORDED_ORDERS, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: order id, cl_ord_id, account, key (the negated price of a buy, the price of a sell), leaves, cum.
@@ -69,6 +71,7 @@ AUCTION_ONLY: Final = 8
 OPENING_ONLY: Final = 9
 
 _FORMAT: Final = 8
+_HAS_RECORDED: Final = 0x8000
 _MAGIC: Final = b"MEXCHNGE"
 _HEADER: Final = Struct("<8sHq")
 _COUNTERS: Final = Struct("<QQI")
@@ -95,6 +98,8 @@ _POSITION_SIZE: Final = _POSITION.size + _SUMS * _SUM_BYTES
 ORDER: Final = Struct("<QQIqqq")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
+RECORDED_PER_BLOCK: Final = 4096
+_MAX_RECORDED_BYTES: Final = 92 * RECORDED_PER_BLOCK
 _ACCOUNTS_PER_BLOCK: Final = 8192
 #: For one instrument.
 _MOST_RULES: Final = len(Rule)
@@ -102,9 +107,9 @@ _MOST_RULES: Final = len(Rule)
 _MOST_LIMITS: Final = 8
 
 
-def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
+def encode_header(level: int, time: int, statistics: bytes = b"", *, has_recorded: bool = False) -> bytes:
     """What precedes the state in a snapshot; ``statistics`` are packed records."""
-    header = _HEADER.pack(_MAGIC, level + 1, time)
+    header = _HEADER.pack(_MAGIC, level + 1 + has_recorded * _HAS_RECORDED, time)
     return header + _COUNT.pack(len(statistics) // _STATISTICS.size) + statistics if level > 1 else header
 
 
@@ -208,6 +213,36 @@ def encode_unseen(orders: Iterable[tuple[int, ...]]) -> Iterator[bytes]:
         yield _COUNTS.pack(size, 0) + b"".join(records)
 
 
+def encode_recorded(blocks: Iterable[bytes]) -> Iterator[bytes]:
+    """What an engine has recorded of its open orders, from blocks of records."""
+    for block in blocks:
+        yield _COUNT.pack(len(block)) + block
+    yield _COUNT.pack(0)
+
+
+def orders_in(
+    blocks: Iterator[bytes], unseen: Iterable[bytes], instruments: int
+) -> Iterator[tuple[list[tuple[int, int, int]], list[int]]]:
+    """Block by block: (id, leaves, cum) of the orders in the books that have no terms, and the ids of the others.
+
+    ``blocks`` are those of a state from its orders on.  An order that ends by time comes again with the others.
+    """
+    # The lists of blocks are the books, the waiting stops, and the endings.  The trailing stops are among the second.
+    for number in range(2 * instruments + 1):
+        for block in blocks:
+            count, _ = _COUNTS.unpack_from(block)
+            layout = ORDER if number < 2 * instruments else _ENDING
+            rows = list(layout.iter_unpack(block[_COUNTS.size : _COUNTS.size + count * layout.size]))
+            if number < instruments:
+                yield [(row[0], *row[4:]) for row in rows if row[5] >= 0], [row[0] for row in rows if row[5] < 0]
+            else:
+                yield [], [row[0] for row in rows]
+            if count < _ORDERS_PER_BLOCK:
+                break
+    for block in unseen:
+        yield [], [row[0] for row in UNSEEN.iter_unpack(block[_COUNTS.size :])]
+
+
 class ExchangeSnapshotReader:
     """Reads a snapshot: counters and instruments at once, the orders block by block; ValueError for anything else."""
 
@@ -216,6 +251,9 @@ class ExchangeSnapshotReader:
         magic, form, self.time = _HEADER.unpack(self._reader.take(_HEADER.size))
         if magic != _MAGIC:
             raise ValueError("snapshot: not from an exchange")
+        self.has_recorded = RECORDED_ORDERS < form - _HAS_RECORDED <= _FORMAT
+        if self.has_recorded:
+            form -= _HAS_RECORDED
         if not 1 <= form <= _FORMAT:
             raise ValueError(f"snapshot: format {form} is not one from 1 to {_FORMAT}")
         self.level = form - 1
@@ -346,6 +384,13 @@ class ExchangeSnapshotReader:
         for _ in range(self._instruments):
             for count, _ in self._counts():
                 yield self._reader.take(count * _TRAIL.size)
+
+    def recorded(self) -> Iterator[bytes]:
+        """The records of every block of recorded orders, if there are any; comes after :meth:`trails`."""
+        while self.has_recorded and (size := _COUNT.unpack(self._reader.take(_COUNT.size))[0]):
+            if size > _MAX_RECORDED_BYTES:
+                raise ValueError(f"snapshot: a block of recorded orders with {size} bytes is too large")
+            yield self._reader.take(size)
 
     def _counts(self) -> Iterator[tuple[int, int]]:
         """The two counts of each block up to one that is not full."""

@@ -19,7 +19,7 @@ from matchengine.exchange.decimals import (
     format_trail,
     format_units,
 )
-from matchengine.exchange.full_reports import FullReport, unpack_full_reports
+from matchengine.exchange.full_reports import WAITS, FullReport, unpack_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.exchange.types import FLOATING, ExecType, Reason, Trail
@@ -117,6 +117,7 @@ class ReportRow(msgspec.Struct, gc=False):
     peg_offset: str = ""
     floating: bool = False
     partner: int = 0
+    waiting: bool = False
 
     def message(self) -> pb.Report:
         """The same as a message."""
@@ -216,7 +217,7 @@ def full_row(report: FullReport, instrument: Instrument | None) -> ReportRow:
         report.ord_type, wire_time_in_force(report.time_in_force) if report.ord_type else 0,
     )  # fmt: skip
     if report.flags:
-        row.post_only, row.self_trade = report.is_post_only, report.self_trade
+        row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
     if instrument is not None:
         row.symbol = instrument.symbol
     if report.exec_type == _ALL_CANCELED:
