@@ -206,17 +206,59 @@ class IndexRange(_message.Message):
     def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
 
 class JournalStatus(_message.Message):
-    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes")
+    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes", "dropped", "is_on_disk", "max_bytes", "max_age", "free_bytes")
     COMPLETE_AFTER_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
     DURABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    IS_ON_DISK_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_AGE_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     complete_after: int
     complete_since: int
     missing: _containers.RepeatedCompositeFieldContainer[IndexRange]
     durable: int
     index: int
     bytes: int
-    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
+    dropped: int
+    is_on_disk: bool
+    max_bytes: int
+    max_age: int
+    free_bytes: int
+    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ..., dropped: _Optional[int] = ..., is_on_disk: _Optional[bool] = ..., max_bytes: _Optional[int] = ..., max_age: _Optional[int] = ..., free_bytes: _Optional[int] = ...) -> None: ...
+
+class CheckpointsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class JournalCheckpoint(_message.Message):
+    __slots__ = ("index", "exchange_time", "bytes")
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    exchange_time: int
+    bytes: int
+    def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
+
+class CheckpointsResponse(_message.Message):
+    __slots__ = ("checkpoints",)
+    CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
+    checkpoints: _containers.RepeatedCompositeFieldContainer[JournalCheckpoint]
+    def __init__(self, checkpoints: _Optional[_Iterable[_Union[JournalCheckpoint, _Mapping]]] = ...) -> None: ...
+
+class CheckpointRequest(_message.Message):
+    __slots__ = ("index",)
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    def __init__(self, index: _Optional[int] = ...) -> None: ...
+
+class CheckpointResponse(_message.Message):
+    __slots__ = ("data",)
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    def __init__(self, data: _Optional[bytes] = ...) -> None: ...

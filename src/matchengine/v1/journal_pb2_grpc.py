@@ -69,6 +69,16 @@ class JournalStub:
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
                 _registered_method=True)
+        self.Checkpoints = channel.unary_unary(
+                '/matchengine.v1.Journal/Checkpoints',
+                request_serializer=matchengine_dot_v1_dot_journal__pb2.CheckpointsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_journal__pb2.CheckpointsResponse.FromString,
+                _registered_method=True)
+        self.Checkpoint = channel.unary_stream(
+                '/matchengine.v1.Journal/Checkpoint',
+                request_serializer=matchengine_dot_v1_dot_journal__pb2.CheckpointRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_journal__pb2.CheckpointResponse.FromString,
+                _registered_method=True)
 
 
 class JournalServicer:
@@ -120,6 +130,20 @@ class JournalServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Checkpoints(self, request, context):
+        """The snapshots of the exchange from which the batches can be executed again, oldest first.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Checkpoint(self, request, context):
+        """The bytes of one of them, as the matching engine restores them. NOT_FOUND if this node does not keep it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_JournalServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -152,6 +176,16 @@ def add_JournalServicer_to_server(servicer, server):
                     servicer.Status,
                     request_deserializer=matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.SerializeToString,
+            ),
+            'Checkpoints': grpc.unary_unary_rpc_method_handler(
+                    servicer.Checkpoints,
+                    request_deserializer=matchengine_dot_v1_dot_journal__pb2.CheckpointsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_journal__pb2.CheckpointsResponse.SerializeToString,
+            ),
+            'Checkpoint': grpc.unary_stream_rpc_method_handler(
+                    servicer.Checkpoint,
+                    request_deserializer=matchengine_dot_v1_dot_journal__pb2.CheckpointRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_journal__pb2.CheckpointResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -321,6 +355,60 @@ class Journal:
             '/matchengine.v1.Journal/Status',
             matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.SerializeToString,
             matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Checkpoints(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Journal/Checkpoints',
+            matchengine_dot_v1_dot_journal__pb2.CheckpointsRequest.SerializeToString,
+            matchengine_dot_v1_dot_journal__pb2.CheckpointsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Checkpoint(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/matchengine.v1.Journal/Checkpoint',
+            matchengine_dot_v1_dot_journal__pb2.CheckpointRequest.SerializeToString,
+            matchengine_dot_v1_dot_journal__pb2.CheckpointResponse.FromString,
             options,
             channel_credentials,
             insecure,
