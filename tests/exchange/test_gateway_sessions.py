@@ -167,7 +167,7 @@ def test_their_number_is_bounded():
     assert len(copy.gateway_sessions.all()) == MAX_GATEWAY_SESSIONS
 
 
-numbers = st.tuples(*(6 * [st.integers(0, 3)])).map(GatewaySession._make)
+numbers = st.tuples(*(7 * [st.integers(0, 3)])).map(GatewaySession._make)
 changes = st.builds(SessionChange, st.sampled_from(SessionAction), st.sampled_from("AB"), numbers)
 
 

@@ -27,14 +27,14 @@ from matchengine.exchange.types import MAX_INT64
 
 MAX_GATEWAY_SESSIONS: Final = 4_096
 MAX_NAME_BYTES: Final = 64
-#: The machine level from which on a session can have ``began``.
+#: The machine level from which on a session can have ``began`` and ``cluster``.
 SCHEDULED_SESSIONS: Final = 7
 
 #: epoch, then the numbers of :class:`GatewaySession`.
 _SESSION: Final = Struct("<5Q")
-#: The same with ``began``.  It is left out where it is 0, so such sessions have the same bytes at all levels.
-_DATED_SESSION: Final = Struct("<6Q")
-#: Added to the action of a change that has ``began``.
+#: With ``began`` and ``cluster``.  They are left out where both are 0: such sessions have the same bytes at all levels.
+_DATED_SESSION: Final = Struct("<7Q")
+#: Added to the action of a change that has them.
 _DATED: Final = 0x80
 #: action, length of the name; the name follows.
 _HEAD: Final = Struct("<BB")
@@ -71,6 +71,13 @@ class GatewaySession(NamedTuple):
     reported: int = 0
     #: When the numbers began, in nanoseconds by the clock of a gateway; 0 for a session without a schedule.
     began: int = 0
+    #: The identity of the cluster in which the numbers were stored.  After a restore, the cluster has another one.
+    cluster: int = 0
+
+    @property
+    def is_dated(self) -> bool:
+        """Whether it says when or where its numbers were used, which needs :data:`SCHEDULED_SESSIONS`."""
+        return bool(self.began or self.cluster)
 
 
 class SessionChange(NamedTuple):
@@ -104,12 +111,12 @@ def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
 
 
 def _pack_change(change: SessionChange) -> bytes:
-    name, is_dated = change.name.encode(), bool(change.session.began)
+    name, is_dated = change.name.encode(), change.session.is_dated
     return _HEAD.pack(change.action + _DATED * is_dated, len(name)) + name + _pack(change.session, is_dated=is_dated)
 
 
 def _pack(session: GatewaySession, *, is_dated: bool) -> bytes:
-    return _DATED_SESSION.pack(*session) if is_dated else _SESSION.pack(*session[:-1])
+    return _DATED_SESSION.pack(*session) if is_dated else _SESSION.pack(*session[:-2])
 
 
 def _form_of(action: int, level: int) -> Struct:
@@ -142,7 +149,7 @@ class GatewaySessions:
         if end != len(batch):
             return None
         sessions = [self._change(change) for change in changes]
-        is_dated = any(session.began for session in sessions)
+        is_dated = any(session.is_dated for session in sessions)
         return [_pack(session, is_dated=is_dated) for session in sessions]
 
     def _change(self, change: SessionChange) -> GatewaySession:
@@ -221,7 +228,7 @@ def _read_change(data: bytes, at: int, level: int) -> tuple[SessionChange, int]:
     if end > len(data) or not is_session_name(name):
         raise ValueError("it is cut off, or has no valid name")
     numbers = GatewaySession(*form.unpack_from(data, start + length))
-    return SessionChange(SessionAction(action - _DATED * bool(numbers.began)), name, numbers), end
+    return SessionChange(SessionAction(action - _DATED * numbers.is_dated), name, numbers), end
 
 
 def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[SessionChange], int]:

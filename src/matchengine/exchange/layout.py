@@ -17,8 +17,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
               records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
-              :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began follows if
-              128 is added to the action
+              :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
+              cluster follow if 128 is added to the action
 
     answer  = u8 version | u8 kind | u16 reserved (0) | u32 count | i64 exchange time (ns) | body
 

@@ -310,7 +310,7 @@ class Command(_message.Message):
     def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class GatewaySession(_message.Message):
-    __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported", "began")
+    __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported", "began", "cluster")
     NAME_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     NEXT_IN_FIELD_NUMBER: _ClassVar[int]
@@ -318,6 +318,7 @@ class GatewaySession(_message.Message):
     ANSWERED_FIELD_NUMBER: _ClassVar[int]
     REPORTED_FIELD_NUMBER: _ClassVar[int]
     BEGAN_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
     name: str
     epoch: int
     next_in: int
@@ -325,7 +326,8 @@ class GatewaySession(_message.Message):
     answered: int
     reported: int
     began: int
-    def __init__(self, name: _Optional[str] = ..., epoch: _Optional[int] = ..., next_in: _Optional[int] = ..., next_out: _Optional[int] = ..., answered: _Optional[int] = ..., reported: _Optional[int] = ..., began: _Optional[int] = ...) -> None: ...
+    cluster: int
+    def __init__(self, name: _Optional[str] = ..., epoch: _Optional[int] = ..., next_in: _Optional[int] = ..., next_out: _Optional[int] = ..., answered: _Optional[int] = ..., reported: _Optional[int] = ..., began: _Optional[int] = ..., cluster: _Optional[int] = ...) -> None: ...
 
 class GatewaySessionChange(_message.Message):
     __slots__ = ("action", "session")

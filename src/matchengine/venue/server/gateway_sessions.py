@@ -39,7 +39,7 @@ def require_gateway() -> None:
 
 def needed_level(sessions: Iterable[pb.GatewaySession]) -> tuple[str, int]:
     """What errors call these sessions, and the machine level that they need."""
-    if any(session.began for session in sessions):
+    if any(session.began or session.cluster for session in sessions):
         return "sessions of gateways with a schedule", SCHEDULED_SESSIONS
     return "sessions of gateways", 4
 
@@ -80,8 +80,8 @@ def _change(action: int, session: pb.GatewaySession) -> SessionChange:
         raise InvalidArgumentError(
             f"name: {session.name[:MAX_NAME_BYTES]!r} is not 1 to {MAX_NAME_BYTES} printable ASCII characters"
         )
-    numbers = (session.epoch, session.next_in, session.next_out, session.answered, session.reported, session.began)
-    return SessionChange(SessionAction(action), session.name, GatewaySession(*numbers))
+    numbers = (session.epoch, session.next_in, session.next_out, session.answered, session.reported)
+    return SessionChange(SessionAction(action), session.name, GatewaySession(*numbers, session.began, session.cluster))
 
 
 def wire_sessions(sessions: Iterable[tuple[str, GatewaySession]]) -> list[pb.GatewaySession]:
