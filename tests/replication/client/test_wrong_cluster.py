@@ -15,6 +15,7 @@ from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.client import cluster_check, waiting
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
@@ -22,6 +23,7 @@ from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.types import Server
 from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, serve
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.venue.exchange_machine import RecordedExchange
 
 pytestmark = pytest.mark.integration
@@ -109,6 +111,32 @@ def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(play):
         assert (await bids(own), await bids(other)) == (["10"], [])
 
     play(scenario)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "successor"),
+    [
+        ("b", "b"),
+        ("bb-", "b"),
+        ("bbc", "b"),
+        ("b-", ""),
+        ("b--", ""),
+        ("bc-", ""),
+        ("bba", ""),
+        ("---", ""),
+        ("..b", ""),
+    ],
+)
+def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
+    """The client's cluster is a.  A node is down (-), has no identity (.), or answers for a cluster."""
+
+    async def status_at(address, _channels):
+        node = nodes[int(address)]
+        return None if node == "-" else StatusResponse(cluster_id=node.strip(".") * 16)
+
+    monkeypatch.setattr(cluster_check, "status_at", status_at)
+    channels = Channels(cluster=ClusterIdentity("a" * 16))
+    assert asyncio.run(cluster_check.successor_of([*map(str, range(len(nodes)))], channels)) == successor * 16
 
 
 def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(play):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -97,6 +98,19 @@ async def require_cluster(addresses: Sequence[str], channels: Channels) -> None:
         for address, status in found.items():
             if (other := cluster_of(status)) is not None:
                 raise WrongClusterError(address, own, other)
+
+
+async def successor_of(addresses: Sequence[str], channels: Channels) -> str:
+    """The identity of the cluster that has replaced the client's, as a restored one does; ``""`` if there is none.
+
+    It answers at a majority of the addresses, and the client's cluster at none.  So a stranger at one of several
+    addresses is no successor, even while the client's cluster is down.
+    """
+    own = channels.cluster.id
+    found = Counter(status.cluster_id for status in (await _statuses_at(addresses, channels)).values())
+    if not own or own in found:
+        return ""
+    return next((other for other, nodes in found.items() if 2 * nodes > len(set(addresses))), "")
 
 
 async def _statuses_at(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
