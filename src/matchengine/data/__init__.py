@@ -1,4 +1,4 @@
-"""Trades, reports, books and candles as tables of Apache Arrow, for notebooks and research.
+"""Orders, executions, trades, books and candles as tables of Apache Arrow, for notebooks and research.
 
 A table becomes a pandas frame with ``table.to_pandas()`` and a polars frame with ``polars.from_arrow(table)``.  Prices
 and quantities are exact decimals, and times are the exchange's, in UTC.
@@ -12,7 +12,18 @@ except ModuleNotFoundError as error:
     ) from error
 
 from matchengine.data.candles import candles
+from matchengine.data.history import daily_statistics, executions, orders, past_candles, trades
 from matchengine.data.order_flow import order_flow, send_orders
-from matchengine.data.tables import book, executions, trades
+from matchengine.data.tables import book
 
-__all__ = ["book", "candles", "executions", "order_flow", "send_orders", "trades"]
+__all__ = [
+    "book",
+    "candles",
+    "daily_statistics",
+    "executions",
+    "order_flow",
+    "orders",
+    "past_candles",
+    "send_orders",
+    "trades",
+]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import pyarrow as pa
 
-from matchengine.data.tables import DIGITS, decimals, joined, report_table
+from matchengine.data.tables import DIGITS, column_table, decimals, joined
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.tools.replay.files import read_recording
@@ -20,6 +20,7 @@ from matchengine.tools.replay.order_file import COLUMNS, contradiction, read_ord
 from matchengine.tools.replay.table_reader import leave_out
 from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.columns import ANSWER_COLUMNS
 
 if TYPE_CHECKING:
     from matchengine.sync import ExchangeClient
@@ -61,17 +62,17 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
 
 
 def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:
-    """Send order flow to an instrument; returns the reports as ``executions`` has them, without times and sequences.
+    """Send order flow to an instrument; returns the reports, with the columns that an answer has.
 
     Raises ValueError before anything is sent if a row is for another symbol or account, or cannot be sent as it is.
     """
     _check_columns(orders, {"symbol": symbol, "account": account})
     _check_rows(orders)
-    tables = [report_table([])]
+    tables = [column_table(ANSWER_COLUMNS, [])]
     for batch in orders.to_batches(max_chunksize=_BATCH):
         commands = [_command(row, symbol, account) for row in batch.to_pylist()]
-        tables.append(report_table(client.send(commands)))
-    return joined(tables).drop_columns(["time", "sequence"])
+        tables.append(column_table(ANSWER_COLUMNS, client.send(commands)))
+    return joined(tables)
 
 
 def _table_of(workload: ReplayWorkload) -> pa.Table:

@@ -1,4 +1,4 @@
-"""Tables of what a running exchange knows, and the conversion of its messages to columns.
+"""The messages of the exchange as tables.
 
 Rules of this file.  Prices and quantities are decimals with as many places as the exchange has sent, never floats.  A
 field without a value, such as the price of a market order, is null.
@@ -6,25 +6,34 @@ field without a value, such as the price of a market order, is null.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from contextlib import closing
+from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Any, Final
 
 import pyarrow as pa
 
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.typed_records import TradeRow
+from matchengine.v1.journal_pb2 import Candle
+from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+from matchengine.venue.typed_records import AnyReport, TradeRow
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from matchengine.sync import ExchangeReader
-    from matchengine.venue.client.feed_batches import TradeBatch
 
 #: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 after it.
 DIGITS: Final = 38
+#: Of a column with a notional that does not fit these.
+_WIDE_DIGITS: Final = 76
 _TIME: Final = pa.timestamp("ns", "UTC")
+_TYPES: Final = {
+    Kind.TIME: _TIME,
+    Kind.ID: pa.uint64(),
+    Kind.ACCOUNT: pa.uint32(),
+    Kind.COUNT: pa.int64(),
+    Kind.WORD: pa.string(),
+    Kind.TEXT: pa.string(),
+    Kind.FLAG: pa.bool_(),
+}
 _ACTIONS: Final = {
     pb.UPDATE_ACTION_ADDED: "added",
     pb.UPDATE_ACTION_DELETED: "deleted",
@@ -34,39 +43,36 @@ _ACTIONS: Final = {
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: None, pb.SIDE_BUY: "buy", pb.SIDE_SELL: "sell"}
 
 
+def column_table(columns: Mapping[str, Column], rows: Sequence[Any]) -> pa.Table:
+    """These columns of the rows."""
+    return pa.table({name: _array(column.kind, column.values(rows)) for name, column in columns.items()})
+
+
+def _array(kind: Kind, values: list[Any]) -> pa.Array:
+    return decimals(values) if kind is Kind.DECIMAL else pa.array(values, _TYPES[kind])
+
+
 def trade_table(trades: Sequence[pb.Trade | TradeRow]) -> pa.Table:
     """One row for each trade; ``taker`` is the side that came last, and null in an auction."""
-    return pa.table(
-        {
-            "time": pa.array([trade.exchange_time for trade in trades], _TIME),
-            "trade_id": pa.array([trade.trade_id for trade in trades], pa.uint64()),
-            "price": decimals([trade.price for trade in trades]),
-            "quantity": decimals([trade.quantity for trade in trades]),
-            "taker": _sides(trade.taker_side for trade in trades),
-        }
-    )
+    return column_table(TRADE_COLUMNS, list(trades))
 
 
-def report_table(reports: Sequence[pb.Report], first: int = 0) -> pa.Table:
+def report_table(reports: Sequence[AnyReport], first: int = 0) -> pa.Table:
     """One row for each report, with the codes of FIX in ``exec_type`` and ``ord_status``.
 
     ``first`` is the sequence of the first report if the reports do not say theirs.
     """
-    texts = ("exec_type", "ord_status", "symbol", "text_id", "reason")
-    numbers = ("order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id")
-    figures = ("price", "last_px", "last_qty", "leaves_qty", "cum_qty", "position")
-    sequences = [report.sequence or first + place for place, report in enumerate(reports)]
-    return pa.table(
-        {
-            "time": pa.array([report.exchange_time for report in reports], _TIME),
-            "sequence": pa.array(sequences, pa.uint64()),
-            "account": pa.array([report.account for report in reports], pa.uint32()),
-            "side": _sides(report.side for report in reports),
-            **{name: pa.array([getattr(report, name) or None for report in reports], pa.string()) for name in texts},
-            **{name: pa.array([getattr(report, name) or None for report in reports], pa.uint64()) for name in numbers},
-            **{name: decimals([getattr(report, name) for report in reports]) for name in figures},
-        }
-    )
+    # A field of a message makes a new object each time that it is read.
+    table = column_table(REPORT_COLUMNS, list(reports))
+    if first and table["sequence"].null_count:
+        sequences = pa.array(range(first, first + len(reports)), pa.uint64())
+        table = table.set_column(table.column_names.index("sequence"), "sequence", sequences)
+    return table
+
+
+def candle_table(candles: Sequence[Candle]) -> pa.Table:
+    """One row for each candle; ``time`` is its beginning."""
+    return column_table(CANDLE_COLUMNS, list(candles))
 
 
 def level_table(bids: Sequence[pb.Level], asks: Sequence[pb.Level]) -> pa.Table:
@@ -122,48 +128,27 @@ def widened(table: pa.Table, other: pa.Schema) -> pa.Table:
 def _wider(schema: pa.Schema, other: pa.Schema) -> pa.Schema:
     for place, field in enumerate(schema):
         if pa.types.is_decimal(field.type) and field.name in other.names:
-            scale = max(field.type.scale, other.field(field.name).type.scale)
-            schema = schema.set(place, field.with_type(pa.decimal128(DIGITS, scale)))
+            types = (field.type, other.field(field.name).type)
+            wider = _decimal(max(each.precision for each in types), max(each.scale for each in types))
+            schema = schema.set(place, field.with_type(wider))
     return schema
 
 
 def decimals(texts: Sequence[str | None]) -> pa.Array:
     """Exact decimals with as many places as the longest; ArrowInvalid for a text that is not a number."""
-    places = max((len(text.partition(".")[2]) for text in texts if text), default=0)
-    return pa.array([text or None for text in texts], pa.string()).cast(pa.decimal128(DIGITS, places))
+    parts = [text.partition(".") for text in set(texts) if text]
+    places = max((len(fraction) for _, _, fraction in parts), default=0)
+    digits = places + max((len(whole.lstrip("-0")) for whole, _, _ in parts), default=0)
+    return pa.array([text or None for text in texts], pa.string()).cast(_decimal(digits, places))
+
+
+def _decimal(digits: int, places: int) -> pa.DataType:
+    # polars and DuckDB have no wide decimals, so these are used only where they are needed.
+    return pa.decimal128(DIGITS, places) if digits <= DIGITS else pa.decimal256(_WIDE_DIGITS, places)
 
 
 def _sides(sides: Iterable[pb.Side]) -> pa.Array:
     return pa.array([_SIDES[side] for side in sides], pa.string())
-
-
-def trades(reader: ExchangeReader, symbol: str, *, after: int = 0) -> pa.Table:
-    """The trades of an instrument until now, the oldest first.
-
-    They begin after the sequence in ``after``, as far as the nodes remember.  ``matchengine archive`` keeps all.
-    """
-    now = reader.depth(symbol, 1).sequence
-    tables = [trade_table([])]
-    with closing(cast("Generator[TradeBatch]", reader.trade_batches(symbol, after=after))) as responses:
-        while after < now:
-            response = next(responses)
-            tables.append(trade_table(response.trades))
-            # With more, the sequence is the one before; trades of other commands may have the same.
-            after = response.sequence
-    return joined(tables)
-
-
-def executions(reader: ExchangeReader, *, all_reports: bool = False) -> pa.Table:
-    """What the reader's account has traded, the oldest first, as far as the nodes remember.
-
-    With ``all_reports`` there is a row for each report about the account's orders.
-    """
-    tables, first, more = [report_table([])], 1, True
-    while more:
-        page = reader.executions(first=first, limit=10_000, all_reports=all_reports)
-        tables.append(report_table(page.reports))
-        first, more = page.next, page.more
-    return joined(tables)
 
 
 def book(reader: ExchangeReader, symbol: str, levels: int = 0) -> pa.Table:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import re
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeAlias, TypedDict
 
@@ -10,11 +11,12 @@ from matchengine.v1 import exchange_pb2 as pb
 
 #: A time with a time zone, or nanoseconds since the epoch.
 Time: TypeAlias = datetime | int
-#: A length of time, or nanoseconds.
-Duration: TypeAlias = timedelta | int
+#: A length of time, nanoseconds, or a number with s, m, h, d or w, such as "5m".
+Duration: TypeAlias = timedelta | int | str
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_MAX_NS: Final = 2**63 - 1
+_DURATION: Final = re.compile(r"([0-9]{1,9})([smhdw])")
+_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 
 class OrderTerms(TypedDict, total=False):
@@ -137,17 +139,21 @@ def decimal_text(field: str, value: object) -> str:
 
 
 def time_ns(field: str, time: Time) -> int:
-    """Nanoseconds since the epoch.  What is beyond the times of the protocol becomes the first or the last of them."""
+    """Nanoseconds since the epoch."""
     if isinstance(time, datetime):
         if time.utcoffset() is None:
             raise ValueError(f"{field}: {time} has no time zone; give it one, such as tzinfo=datetime.UTC")
         # The times of pandas are datetimes with nanoseconds.
-        time = duration_ns(field, time - _EPOCH) + getattr(time, "nanosecond", 0)
-    return max(0, min(_integer(field, time, "a datetime"), _MAX_NS))
+        return duration_ns(field, time - _EPOCH) + int(getattr(time, "nanosecond", 0))
+    return _integer(field, time, "a datetime")
 
 
 def duration_ns(field: str, duration: Duration) -> int:
     """Nanoseconds."""
+    if isinstance(duration, str):
+        if not (parts := _DURATION.fullmatch(duration)):
+            raise ValueError(f"{field}: {duration[:40]!r} is not a number with one of s, m, h, d and w, such as 5m")
+        return int(parts[1]) * _UNITS_S[parts[2]] * 10**9
     if isinstance(duration, timedelta):
         return duration // timedelta(microseconds=1) * 1000
     return _integer(field, duration, "a timedelta")

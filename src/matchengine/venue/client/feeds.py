@@ -22,7 +22,7 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.venue.client.journal_queries import lacks_journal, needs_journal, no_longer_kept
+from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
@@ -120,7 +120,7 @@ class FeedNodes:
         if without_journal is not None and lacks_journal(error):
             without_journal.add(address)
             if without_journal.issuperset(self._addresses):
-                raise needs_journal("a drop copy") from error
+                raise NoJournalError("a drop copy") from error
         elif isinstance(error, grpc.aio.AioRpcError):
             await require_temporary(error, self._addresses, self._channels)
 

@@ -27,6 +27,18 @@ _ATTEMPT_S: Final = 5.0
 _SECOND_NS: Final = 1_000_000_000
 #: The ``complete_since`` of a node without a journal.
 _NEVER: Final = 2**63
+_WEEK_NS: Final = 7 * 86_400 * _SECOND_NS
+#: The epoch was a Thursday.
+_MONDAY_NS: Final = 4 * 86_400 * _SECOND_NS
+
+
+class NoJournalError(RefusedError):
+    """All nodes that answer are of a version without a journal."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(
+            f"{what}: no node that answers has a journal; upgrade the nodes to this version"
+        )
 
 
 def no_longer_kept(what: str, complete_since: int) -> GapError:
@@ -45,11 +57,6 @@ def no_longer_kept(what: str, complete_since: int) -> GapError:
 def lacks_journal(error: Exception) -> bool:
     """Whether a call of the Journal service has met a node of a version without it."""
     return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
-
-
-def needs_journal(what: str) -> RefusedError:
-    """The error for a cluster in which no node has a journal."""
-    return RefusedError(f"{what}: no node that answers has a journal; upgrade the nodes to this version of matchengine")
 
 
 class JournalQueries:
@@ -77,14 +84,15 @@ class JournalQueries:
         page: pb.TradePage = await self._page("Trades", query, "trades", f"trades of {symbol}")
         return page
 
-    async def candles(self, symbol: str, interval: Duration, origin: Time, **arguments: Any) -> pb.CandlePage:
+    async def candles(self, symbol: str, interval: Duration, origin: Time | None, **arguments: Any) -> pb.CandlePage:
         """A page of candles."""
         interval_ns = duration_ns("interval", interval)
         if not 0 < interval_ns < _NEVER or interval_ns % _SECOND_NS:
             raise ValueError(f"interval: {interval_ns} ns are not a whole number of seconds, from 1 on")
-        query = pb.CandleQuery(
-            symbol=symbol, interval=interval_ns, origin=time_ns("origin", origin), **_range(**arguments)
-        )
+        if origin is None:
+            origin = 0 if interval_ns % _WEEK_NS else _MONDAY_NS
+        origin_ns = time_ns("origin", origin) % interval_ns
+        query = pb.CandleQuery(symbol=symbol, interval=interval_ns, origin=origin_ns, **_range(**arguments))
         page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}")
         return page
 
@@ -95,7 +103,7 @@ class JournalQueries:
         )
         if found := {address: status for address, status in answers.items() if status is not None}:
             return found
-        raise needs_journal("the status of the journal")
+        raise NoJournalError("the status of the journal")
 
     async def _page(self, method: str, query: Any, rows: str, what: str) -> Any:
         """The next page that has ``rows``, or else the last one."""
@@ -107,7 +115,7 @@ class JournalQueries:
                 JournalStub,
             )
             if page is None:
-                raise needs_journal(what)
+                raise NoJournalError(what)
             page.complete_since = complete_since = max(complete_since, page.complete_since)
             if complete_since and (must_be_whole or not (getattr(page, rows) or page.more)):
                 raise no_longer_kept(what, complete_since)
@@ -138,12 +146,15 @@ def _range(
     """The fields that all queries have."""
     if not 0 <= limit <= MAX_PAGE_ROWS:
         raise ValueError(f"limit: {limit} is not from 0 to {MAX_PAGE_ROWS}; pages() reads any number of rows")
-    # In the protocol 0 is no bound, so the first nanosecond stands for the epoch.
-    from_time = 0 if since is None else max(1, time_ns("since", since))
-    to_time = 0 if until is None else max(1, time_ns("until", until))
+    from_time, to_time = _bound("since", since), _bound("until", until)
     if to_time and to_time < from_time:
         raise ValueError(f"until: {until} is before since, {since}")
     return {"from_time": from_time, "to_time": to_time, "paging": pb.Paging(limit=limit, after=after, newest=newest)}
+
+
+def _bound(field: str, time: Time | None) -> int:
+    """In the protocol 0 is no bound.  What is beyond its times becomes the first or the last of them."""
+    return 0 if time is None else max(1, min(time_ns(field, time), _NEVER - 1))
 
 
 def _report_query(

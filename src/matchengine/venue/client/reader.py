@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
-from datetime import timedelta
 from types import TracebackType
 from typing import ParamSpec, Self, Unpack
 
@@ -221,20 +220,20 @@ class ExchangeReader:
         return await self._journal.trades(symbol, first_trade_id, **page)
 
     async def candles(
-        self, symbol: str, interval: Duration, *, origin: Time = 0, **page: Unpack[PageArguments]
+        self, symbol: str, interval: Duration, *, origin: Time | None = None, **page: Unpack[PageArguments]
     ) -> journal_pb2.CandlePage:
-        """A candle for each ``interval`` of whole seconds that has trades.  As :meth:`past_reports`.
+        """A candle for each ``interval``, such as ``"5m"``, that has trades.  As :meth:`past_reports`.
 
-        Candles begin at ``origin`` and at every multiple of the interval from there; ``since`` and ``until`` are
-        compared with their beginnings.
+        Candles begin at ``origin`` and at every multiple of the interval from there.  By default that is the epoch, or
+        for whole weeks a Monday.  ``since`` and ``until`` are compared with their beginnings.
         """
         return await self._journal.candles(symbol, interval, origin, **page)
 
     async def daily_statistics(
-        self, symbol: str, *, origin: Time = 0, **page: Unpack[PageArguments]
+        self, symbol: str, *, origin: Time | None = None, **page: Unpack[PageArguments]
     ) -> journal_pb2.CandlePage:
         """The :meth:`candles` of whole days, which begin at midnight (UTC) or at the time of day of ``origin``."""
-        return await self.candles(symbol, timedelta(days=1), origin=origin, **page)
+        return await self.candles(symbol, "1d", origin=origin, **page)
 
     @staticmethod
     async def pages(query: Callable[P, Awaitable[Page]], *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[Page]:

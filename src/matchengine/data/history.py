@@ -1,0 +1,144 @@
+"""Tables of what has happened, from all pages of the journal.
+
+Rules of this file.  No row is missing in silence.  A query that names a beginning or an id is answered in full, or
+raises GapError.  Any other warns if older rows are no longer kept, and raises GapError if that leaves none.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack, cast
+
+import pyarrow as pa
+
+from matchengine.data.tables import candle_table, joined, report_table, trade_table
+from matchengine.errors import GapError
+from matchengine.venue.client.arguments import Duration, Time
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
+
+if TYPE_CHECKING:
+    from matchengine.sync import ExchangeReader
+    from matchengine.venue.client.feed_batches import TradeBatch
+
+#: The rows of a page, and what is lacking before them.
+_Part: TypeAlias = tuple[pa.Table, GapError | None]
+
+#: Warnings name the line that has called a function of this file.
+_CALLER: Final = 3
+
+
+class Selection(TypedDict, total=False):
+    """Which orders or executions a table has; see :meth:`matchengine.ExchangeReader.past_reports`."""
+
+    symbol: str
+    since: Time | None
+    until: Time | None
+    order_id: int
+    cl_ord_id: int | str
+    all_accounts: bool
+
+
+def trades(
+    reader: ExchangeReader, symbol: str, *, after: int = 0, since: Time | None = None, until: Time | None = None
+) -> pa.Table:
+    """The trades of an instrument, the oldest first: from the time ``since`` on and before ``until``.
+
+    In the place of these, ``after`` is a sequence of the instrument's feed.
+    """
+    has_range = since is not None or until is not None
+    if after and has_range:
+        raise ValueError(f"after: the sequence {after} goes without since and until; give one or the other")
+    if not after:
+        try:
+            pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
+            return _whole(_parts(pages, lambda page: trade_table(page.trades), f"older trades of {symbol}"))
+        except NoJournalError:
+            if has_range:
+                raise
+    return _whole(_trades_of_feed(reader, symbol, after))
+
+
+def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection: Unpack[Selection]) -> pa.Table:
+    """What the reader's account has traded, the oldest first.
+
+    With ``all_reports`` there is a row for each report about the account's orders.
+    """
+    if not selection:
+        return _whole(_all_executions(reader, all_reports=all_reports))
+    pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
+    return _whole(_parts(pages, lambda page: report_table(page.reports), "older reports"))
+
+
+def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
+    """The last report about each order of the reader's account, open or not; times select by ``entry_time``."""
+    pages = reader.pages(reader.past_orders, limit=MAX_PAGE_ROWS, **selection)
+    return _whole(_parts(pages, lambda page: report_table(page.reports), "older orders"))
+
+
+def past_candles(
+    reader: ExchangeReader,
+    symbol: str,
+    interval: Duration,
+    *,
+    since: Time | None = None,
+    until: Time | None = None,
+    origin: Time | None = None,
+) -> pa.Table:
+    """Candles that the nodes make of their trades; see :meth:`matchengine.ExchangeReader.candles`."""
+    return _whole(_candles(reader, symbol, interval, since=since, until=until, origin=origin))
+
+
+def daily_statistics(
+    reader: ExchangeReader,
+    symbol: str,
+    *,
+    since: Time | None = None,
+    until: Time | None = None,
+    origin: Time | None = None,
+) -> pa.Table:
+    """A candle for each day with trades.  Days begin at midnight (UTC), or at the time of day of ``origin``."""
+    return _whole(_candles(reader, symbol, "1d", since=since, until=until, origin=origin))
+
+
+def _candles(reader: ExchangeReader, symbol: str, interval: Duration, **times: Any) -> Iterator[_Part]:
+    pages = reader.pages(reader.candles, symbol, interval, limit=MAX_PAGE_ROWS, **times)
+    return _parts(pages, lambda page: candle_table(page.candles), f"older candles of {symbol}")
+
+
+def _parts(pages: Iterable[Any], table: Callable[[Any], pa.Table], what: str) -> Iterator[_Part]:
+    for page in pages:
+        yield table(page), no_longer_kept(what, page.complete_since) if page.complete_since else None
+
+
+def _all_executions(reader: ExchangeReader, *, all_reports: bool) -> Iterator[_Part]:
+    """By their sequences, which nodes without a journal serve as well."""
+    first, more = 1, True
+    while more:
+        page = reader.executions(first=first, limit=MAX_PAGE_ROWS, all_reports=all_reports)
+        what = f"the account's reports before sequence {page.known_from}"
+        yield report_table(page.reports), no_longer_kept(what, page.complete_since) if page.known_from else None
+        first, more = page.next, page.more
+
+
+def _trades_of_feed(reader: ExchangeReader, symbol: str, after: int) -> Iterator[_Part]:
+    now = reader.depth(symbol, 1).sequence
+    yield trade_table([]), None
+    with closing(cast("Generator[TradeBatch]", reader.trade_batches(symbol, after=after))) as batches:
+        while after < now:
+            batch = next(batches)
+            what = f"trades of {symbol} up to sequence {batch.sequence}"
+            yield trade_table(batch.trades), no_longer_kept(what, batch.complete_since) if batch.gap else None
+            # With more, the sequence is the one before; trades of other commands may have the same.
+            after = batch.sequence
+
+
+def _whole(parts: Iterable[_Part]) -> pa.Table:
+    tables, gaps = zip(*parts, strict=True)
+    table = joined(tables)
+    if gap := next(filter(None, reversed(gaps)), None):
+        if not table.num_rows:
+            raise gap
+        warnings.warn(str(gap), stacklevel=_CALLER)
+    return table
