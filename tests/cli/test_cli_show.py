@@ -97,16 +97,18 @@ def test_an_order_that_waits_is_shown_with_its_stop_price(capsys, price, shown):
     assert shown in capsys.readouterr().out
 
 
-def test_trades_go_on_behind_those_that_the_nodes_have_forgotten(monkeypatch, capsys):
+def test_trades_go_on_behind_those_that_are_no_longer_kept(monkeypatch, capsys):
     async def responses(_nodes, _open_stream, _after):
-        yield pb.TradesResponse(sequence=40, gap=True)
+        yield pb.TradesResponse(sequence=40, gap=True, complete_since=10**18)
         yield pb.TradesResponse(sequence=43, trades=[pb.Trade(trade_id=9, price="1.00", quantity="5")])
 
     monkeypatch.setattr(FeedNodes, "stream", responses)
     assert main(["trades", "ACME", "--after", "0"]) == 0
     printed = capsys.readouterr()
     assert "5 @ 1.00" in printed.out
-    assert printed.err == "matchengine: ACME: the nodes no longer know some trades up to sequence 40\n"
+    assert printed.err == (
+        "matchengine: trades of ACME up to sequence 40: no longer kept, complete since 2001-09-09T01:46:40Z\n"
+    )
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""``matchengine watch``, ``trades``, ``orders``, ``executions`` and ``parties``."""
+"""``matchengine watch``, ``trades`` and ``orders``."""
 
 from __future__ import annotations
 
@@ -16,9 +16,25 @@ from rich.table import Table
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Json, Tls, whole
+from matchengine.cli.past import (
+    AllAccounts,
+    ClientId,
+    Cluster,
+    Csv,
+    Flag,
+    From,
+    Last,
+    OrderId,
+    Symbol,
+    To,
+    identity,
+    paging,
+    print_pages,
+    row_printer,
+)
+from matchengine.cli.rows import CANDLE_CSV, CANDLE_TABLE, ORDER_TABLE, REPORT_CSV, TRADE_CELLS
 from matchengine.cli.show import (
     console,
-    execution_line,
     ladder,
     open_order_line,
     order_table,
@@ -27,9 +43,13 @@ from matchengine.cli.show import (
     to_json,
     trade_line,
 )
+from matchengine.cli.times import OptionalTime
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import ReportArguments, duration_ns
 from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
+from matchengine.venue.client.order_tracker import report_of
 
 #: Title, header and borders of a book.
 _LINES_AROUND: Final = 6
@@ -119,65 +139,128 @@ def trades(
     /,
     *,
     after: Annotated[int | None, whole(0)] = None,
+    past: Flag = False,
+    from_: From = None,
+    to: To = None,
+    last: Last = None,
+    candles: Annotated[str, Parameter(show_default=False)] = "",
+    origin: OptionalTime = None,
+    cluster: Cluster = "",
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
+    csv: Csv = False,
 ) -> int:
-    """Print the trades of an instrument until Ctrl-C.
+    """Follow the trades of an instrument until Ctrl-C, or print past trades, candles or daily statistics.
 
-    Example: `matchengine trades ACME`
+    Example: `matchengine trades ACME`, or `matchengine trades ACME --from yesterday --candles 5m`
 
-    Nodes keep the latest trades; if some are missing, the command says so and goes on.
+    If trades are no longer kept, the command says so. One that follows goes on then; any other has exit code 1.
 
     Parameters
     ----------
     symbol
         The instrument.
     after
-        Begin with the trades after this sequence, as far as the nodes remember; 0 for all. The default is to begin
-        now.
+        Follow the trades after this sequence; 0 for all. The default is to begin now.
+    past
+        Print the trades until now, and end. `--from`, `--to`, `--last` and `--candles` imply it.
+    candles
+        Print a candle for each interval of this length that has trades: a number with `s`, `m`, `h`, `d` or `w`.
+        `1d` gives daily statistics.
+    origin
+        A time at which a candle begins, such as `00:00+01:00` for the days of that time zone.
 
     """
+    is_past = any((past, from_, to, last, candles))
+    if is_past and after is not None:
+        raise ValueError("--after is for following trades; past trades begin with --from")
+    if csv and not is_past:
+        raise ValueError("--csv is for past trades; add --past or --from")
+    if origin and not candles:
+        raise ValueError("--origin is the beginning of a candle; add --candles")
+    interval = duration_ns("--candles", candles) if candles else None
+    page = paging(from_, to, last)
+    columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_CELLS, TRADE_CELLS)
+    print_rows = row_printer(*columns, json=json, csv=csv)
 
-    async def follow() -> None:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            async for batch in reader.trade_batches(symbol, after=after):
-                if batch.gap:
-                    complain(f"{symbol}: the nodes no longer know some trades up to sequence {batch.sequence}")
-                for trade in (each.message() for each in batch.trades):
-                    print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
+    async def read() -> Exit:
+        async with ExchangeReader(addresses, tls=tls, cluster=identity(cluster)) as reader:
+            what = f"older trades of {symbol}"
+            if interval is not None:
+                with_candles = reader.pages(reader.candles, symbol, interval, origin=origin, **page)
+                return await print_pages(with_candles, lambda each: print_rows(list(each.candles)), what)
+            if is_past:
+                with_trades = reader.pages(reader.past_trades, symbol, **page)
+                return await print_pages(with_trades, lambda each: print_rows(list(each.trades)), what)
+            await _follow_trades(reader, symbol, after, json=json)
+            return Exit.OK
 
-    run(follow())
-    return Exit.OK
+    return run(read())
+
+
+async def _follow_trades(reader: ExchangeReader, symbol: str, after: int | None, *, json: bool) -> None:
+    async for batch in reader.trade_batches(symbol, after=after):
+        if batch.gap:
+            complain(no_longer_kept(f"trades of {symbol} up to sequence {batch.sequence}", batch.complete_since))
+        for trade in (each.message() for each in batch.trades):
+            print(to_json(trade) if json else trade_line(symbol, trade), flush=True)
 
 
 def orders(
     *,
-    once: Annotated[bool, Parameter(negative="")] = False,
+    once: Flag = False,
+    past: Flag = False,
+    from_: From = None,
+    to: To = None,
+    symbol: Symbol = "",
+    id_: ClientId = 0,
+    order_id: OrderId = 0,
+    last: Last = None,
     account: Account = 1,
+    all_accounts: AllAccounts = False,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
+    csv: Csv = False,
 ) -> int:
-    """Follow the open orders of an account until Ctrl-C.
+    """Follow the open orders of an account until Ctrl-C, or print its past orders.
 
-    Example: `matchengine orders --account 1`
+    Example: `matchengine orders --account 1`, or `matchengine orders --from today --symbol ACME`
 
-    On a terminal they are a table, which is updated in place, above the account's positions. Otherwise, and with
-    `--json`, each open order is a line, and again after each change; an order that is no longer open is `closed`, in
-    JSON `"found":false`. Orders that come after the start are shown without their terms; `matchengine order`
-    has these.
+    On a terminal, open orders are a table, which is updated in place, above the account's positions. Otherwise, and
+    with `--json`, each open order is a line, and again after each change; an order that has ended is `closed`, in JSON
+    `"found":false`.
+
+    Past orders are selected by their time of entry, and each is shown as its last report has it. Exit code 1 if some
+    are no longer kept.
 
     Parameters
     ----------
     once
         End after the orders that are open now.
+    past
+        Print all orders until now, open or not, and end. Each option that selects orders, but `--account`, implies it.
 
     """
+    is_past = any((past, from_, to, symbol, id_, order_id, last, all_accounts))
+    if is_past and once:
+        raise ValueError("--once prints all open orders of an account; leave it out to select among past orders")
+    if csv and not (is_past or once):
+        raise ValueError("--csv is for a list that ends; add --once or --past")
+    query = ReportArguments(
+        symbol=symbol, cl_ord_id=id_, order_id=order_id, all_accounts=all_accounts, **paging(from_, to, last)
+    )
+    print_rows = row_printer(ORDER_TABLE, REPORT_CSV, json=json, csv=csv)
 
-    async def follow() -> None:
+    async def read() -> Exit:
         async with ExchangeReader(addresses, tls=tls, account=account) as reader:
-            if once:
+            if is_past:
+                pages = reader.pages(reader.past_orders, **query)
+                return await print_pages(pages, lambda page: print_rows(list(page.reports)), "older orders")
+            if csv:
+                print_rows([report_of(order) for order in await reader.open_orders()])
+            elif once:
                 for order in await reader.open_orders():
                     _print_order(order, json=json)
             elif json or not console().is_terminal:
@@ -185,9 +268,9 @@ def orders(
                     _print_order(order, json=json)
             else:
                 await _follow_in_place(reader)
+            return Exit.OK
 
-    run(follow())
-    return Exit.OK
+    return run(read())
 
 
 def _print_order(order: pb.OrderResponse, *, json: bool) -> None:
@@ -219,86 +302,3 @@ async def _follow_in_place(reader: ExchangeReader) -> None:
         following.cancel()
         # The same nodes serve both, so an error here is one of the orders as well.
         await asyncio.gather(following, return_exceptions=True)
-
-
-def executions(
-    *,
-    from_: Annotated[int, whole(1, 2**63 - 1), Parameter(name="--from")] = 1,
-    all_: Annotated[bool, Parameter(name="--all", negative="")] = False,
-    account: Account = 1,
-    addresses: Addresses = DEFAULT_ADDRESSES,
-    tls: Tls = "",
-    json: Json = False,
-) -> int:
-    """Print what an account has traded, the oldest first.
-
-    Example: `matchengine executions --account 1`
-
-    Each line begins with the number of the report among those of the account. Nodes keep the latest reports; if some
-    are missing, the command says so. With `--json`, each line is a page, whose `known_from` says the same.
-
-    Parameters
-    ----------
-    from_
-        Begin with this report.
-    all_
-        Print all reports about the account's orders, not only trades.
-
-    """
-
-    async def read() -> None:
-        first, more = from_, True
-        async with ExchangeReader(addresses, tls=tls, account=account) as reader:
-            while more:
-                page = await reader.executions(first=first, all_reports=all_)
-                _print_page(page, first, account, json=json)
-                first, more = page.next, page.more
-
-    run(read())
-    return Exit.OK
-
-
-def _print_page(page: pb.ExecutionsResponse, first: int, account: int, *, json: bool) -> None:
-    if json:
-        print(to_json(page), flush=True)
-        return
-    if page.known_from:
-        complain(f"account {account}: the nodes no longer know its reports from {first} to {page.known_from - 1}")
-    for report in page.reports:
-        print(execution_line(report), flush=True)
-
-
-def parties(
-    trade_id: Annotated[int, whole(1, 2**63 - 1, "TRADE-ID")],
-    /,
-    *,
-    addresses: Addresses = DEFAULT_ADDRESSES,
-    tls: Tls = "",
-    json: Json = False,
-) -> int:
-    """Show who has traded with whom. With certificates, this is for administrators.
-
-    Example: `matchengine parties 17`
-
-    Exit code 1 if the trade does not exist, or the nodes have forgotten it.
-
-    Parameters
-    ----------
-    trade_id
-        The trade's number, which both parties' reports and the list of trades have.
-
-    """
-
-    async def read() -> pb.PartiesResponse:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.parties(trade_id)
-
-    found = run(read())
-    if json:
-        print(to_json(found))
-    elif found.reports:
-        for report in found.reports:
-            print(f"account {report.account}: {execution_line(report)}")
-    else:
-        complain(f"trade {trade_id} does not exist, or the nodes have forgotten it")
-    return Exit.OK if found.reports else Exit.FAILED

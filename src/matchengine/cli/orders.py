@@ -24,7 +24,7 @@ from matchengine.cli.options import (
     Tls,
     whole,
 )
-from matchengine.cli.show import ending, moment, open_order_line, show_reports, to_json
+from matchengine.cli.show import open_order_line, show_reports, status_words, to_json
 from matchengine.errors import RefusedError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.types import MAX_INT64
@@ -45,6 +45,7 @@ from matchengine.venue.client.exchange import (
     ExchangeClient,
     ExchangeReader,
 )
+from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
 
 _TIMES_IN_FORCE: Final = {
@@ -347,11 +348,11 @@ def order(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show an order.
+    """Show an order, with its quantity, average price and attributes.
 
     Example: `matchengine order 17`
 
-    Exit code 1 if it is not open. The node remembers for a while how orders have ended.
+    Exit code 1 if it is not open. One that has ended is shown as long as the journal keeps it.
 
     Parameters
     ----------
@@ -366,9 +367,9 @@ def order(
     found = run(_find(addresses, tls, account, cl_ord_id=id, order_id=order_id))
     if json:
         print(to_json(found))
-    elif found.found:
+    elif found.found or found.HasField("last_report"):
         print(open_order_line(found))
-    else:
+    if not (json or found.found):
         complain(_not_open(found, account, id, order_id))
     return Exit.OK if found.found else Exit.FAILED
 
@@ -377,10 +378,10 @@ def _ended(order: pb.OrderResponse) -> str:
     """How an order has ended, as far as that is known; an order that the node does not know may be older."""
     if not order.ord_status and order.known_since:
         # Nothing is older than 1 ns.
-        return ", and never was" if order.known_since == 1 else f", and was not since {moment(order.known_since)}"
+        return ", and never was" if order.known_since == 1 else f"; {no_longer_kept('older orders', order.known_since)}"
     if not order.ord_status:
         return ""
-    return f": {ending(order)}, cum {order.cum_qty or '0'}"
+    return f": {status_words(order)}, cum {order.cum_qty or '0'}"
 
 
 async def _find(

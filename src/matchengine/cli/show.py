@@ -15,6 +15,7 @@ from rich.text import Text
 
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_tracker import report_of
 
 _EXEC_TYPES: Final = {
     "0": "new",
@@ -27,7 +28,14 @@ _EXEC_TYPES: Final = {
     "F": "trade",
     "L": "triggered",
 }
-_ORD_STATUSES: Final = {"2": "filled", "4": "canceled", "8": "rejected", "C": "expired"}
+_ORD_STATUSES: Final = {
+    "0": "new",
+    "1": "partially filled",
+    "2": "filled",
+    "4": "canceled",
+    "8": "rejected",
+    "C": "expired",
+}
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: "", pb.SIDE_BUY: "buy ", pb.SIDE_SELL: "sell "}
 #: Width of a table that is written to a file or a pipe.
 _WIDE: Final = 160
@@ -68,6 +76,10 @@ def _report_line(report: pb.Report, sent: str) -> str:
         words.append(f"leaves {report.leaves_qty or '0'}, cum {report.cum_qty or '0'}")
     if report.position:
         words.append(f"position {report.position}")
+    if report.fee:
+        words.append(f"fee {report.fee}")
+    if report.liquidity in (pb.LIQUIDITY_MAKER, pb.LIQUIDITY_TAKER):
+        words.append("maker" if report.liquidity == pb.LIQUIDITY_MAKER else "taker")
     if report.reason:
         words.append(report.reason)
     return "  ".join(words)
@@ -85,15 +97,17 @@ def execution_line(report: pb.Report) -> str:
 
 
 def open_order_line(order: pb.OrderResponse) -> str:
-    """An order that is open, or has just ended, in one line."""
+    """An order that is open, or has ended, in one line."""
     head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
-    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_and_terms(order)}"
+    what = f"{_SIDES[order.side]}{order.symbol} @ {_price_and_attributes(order)}"
+    last = report_of(order)
     figures = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
-    return f"{head}  {what}  {figures if order.found else f'closed, {figures}  {ending(order)}'}"
+    figures += f" of {last.order_qty}" * bool(last.order_qty) + f", average price {last.avg_px}" * bool(last.avg_px)
+    return f"{head}  {what}  {figures if order.found else f'closed, {figures}  {status_words(order)}'}"
 
 
-def ending(order: pb.OrderResponse) -> str:
-    """How an order has ended, such as ``canceled FOK_UNFILLED``."""
+def status_words(order: pb.OrderResponse | pb.Report) -> str:
+    """How an order stands or has ended, such as ``canceled FOK_UNFILLED``."""
     return " ".join(filter(None, (_ORD_STATUSES.get(order.ord_status, order.ord_status), order.reason)))
 
 
@@ -105,7 +119,7 @@ def order_table(orders: Sequence[pb.OrderResponse]) -> Table:
     for order in sorted(orders, key=lambda order: order.order_id):
         # As Text, because an id may look like markup.
         names = (Text(str(_name_of(order))), str(order.order_id), order.symbol, _SIDES[order.side].strip())
-        table.add_row(*names, _price_and_terms(order), order.leaves_qty, order.cum_qty)
+        table.add_row(*names, _price_and_attributes(order), order.leaves_qty, order.cum_qty)
     return table
 
 
@@ -118,30 +132,44 @@ def position_table(positions: Mapping[str, str]) -> Table:
     return table
 
 
-def _price_of(order: pb.OrderResponse) -> str:
-    """The prices of an order, or what it follows: ``midpoint -0.05, 10.20`` if 10.20 is the furthest one."""
-    if not order.peg:
-        return (order.price or "market") + (f", stop {order.stop_price}" if order.stop_price else "")
-    peg = pb.Peg.Name(order.peg).removeprefix("PEG_").lower()
-    return " ".join(filter(None, (peg, order.peg_offset))) + (f", {order.price}" if order.price else "")
+def _price_and_attributes(order: pb.OrderResponse) -> str:
+    """The price of an order, or what it follows: ``midpoint -0.05, 10.20`` if 10.20 is the furthest one."""
+    shown = pb.Report()
+    shown.CopyFrom(report_of(order))
+    if order.found:
+        # A stop price moves and is reached, and the other leg ends, without a change of the attributes.
+        shown.stop_price, shown.trail, shown.partner = order.stop_price, order.trail, 0
+    prices = [_peg(shown), order.price or ("" if shown.peg else "market")]
+    other_leg = f"or exchange id {order.partner_order_id}" * bool(order.partner_order_id)
+    shown.peg = pb.PEG_NONE
+    return ", ".join(filter(None, (*prices, *attributes(shown), other_leg)))
 
 
-def _price_and_terms(order: pb.OrderResponse) -> str:
-    """The prices of an order, and those of its other terms that are not the usual ones."""
-    terms = [_price_of(order)]
-    if order.trail:
-        terms.append(f"trail {order.trail}")
-    if order.display_quantity:
-        terms.append(f"showing {order.display_quantity}")
-    if order.time_in_force == pb.TIME_IN_FORCE_GTD:
-        terms.append(f"until {moment(order.expire_time)}")
-    elif order.time_in_force not in (pb.TIME_IN_FORCE_UNSPECIFIED, pb.TIME_IN_FORCE_GTC):
-        terms.append(_words(pb.TimeInForce.Name(order.time_in_force).removeprefix("TIME_IN_FORCE_")))
-    if order.self_trade:
-        terms.append(_words(pb.SelfTrade.Name(order.self_trade)))
-    if order.partner_order_id:
-        terms.append(f"or exchange id {order.partner_order_id}")
-    return ", ".join(terms)
+def _peg(report: pb.Report) -> str:
+    name = _words(pb.Peg.Name(report.peg).removeprefix("PEG_")) if report.peg else ""
+    return f"{name} {report.peg_offset}" if name and report.peg_offset else name
+
+
+def attributes(report: pb.Report) -> list[str]:
+    """Those of an order's attributes that are not the usual ones."""
+    time_in_force = ""
+    if report.time_in_force == pb.TIME_IN_FORCE_GTD:
+        time_in_force = f"until {moment(report.expire_time)}"
+    elif report.time_in_force not in (pb.TIME_IN_FORCE_UNSPECIFIED, pb.TIME_IN_FORCE_GTC):
+        time_in_force = _words(pb.TimeInForce.Name(report.time_in_force).removeprefix("TIME_IN_FORCE_"))
+    found = (
+        _peg(report),
+        report.floating and "floating",
+        report.stop_price and f"stop {report.stop_price}",
+        report.trail and f"trail {report.trail}",
+        report.display_quantity and f"showing {report.display_quantity}",
+        report.min_quantity and f"at least {report.min_quantity}",
+        time_in_force,
+        report.post_only and "post only",
+        report.self_trade and _words(pb.SelfTrade.Name(report.self_trade)),
+        report.partner and "OCO leg",
+    )
+    return [each for each in found if isinstance(each, str) and each]
 
 
 def _words(name: str) -> str:

@@ -65,10 +65,13 @@ def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection
 
     With ``all_reports`` there is a row for each report about the account's orders.
     """
-    if not selection:
-        return _whole(_all_executions(reader, all_reports=all_reports))
-    pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
-    return _whole(_parts(pages, lambda page: report_table(page.reports), "older reports"))
+    try:
+        pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
+        return _whole(_parts(pages, lambda page: report_table(page.reports), "older reports"))
+    except NoJournalError:
+        if selection:
+            raise
+    return _whole(_executions_of_older_nodes(reader, all_reports=all_reports))
 
 
 def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
@@ -112,8 +115,7 @@ def _parts(pages: Iterable[Any], table: Callable[[Any], pa.Table], what: str) ->
         yield table(page), no_longer_kept(what, page.complete_since) if page.complete_since else None
 
 
-def _all_executions(reader: ExchangeReader, *, all_reports: bool) -> Iterator[_Part]:
-    """By their sequences, which nodes without a journal serve as well."""
+def _executions_of_older_nodes(reader: ExchangeReader, *, all_reports: bool) -> Iterator[_Part]:
     first, more = 1, True
     while more:
         page = reader.executions(first=first, limit=MAX_PAGE_ROWS, all_reports=all_reports)

@@ -26,7 +26,7 @@ MAX_PAGE_ROWS: Final = 10_000
 _ATTEMPT_S: Final = 5.0
 _SECOND_NS: Final = 1_000_000_000
 #: The ``complete_since`` of a node without a journal.
-_NEVER: Final = 2**63
+NEVER: Final = 2**63
 _WEEK_NS: Final = 7 * 86_400 * _SECOND_NS
 #: The epoch was a Thursday.
 _MONDAY_NS: Final = 4 * 86_400 * _SECOND_NS
@@ -36,9 +36,7 @@ class NoJournalError(RefusedError):
     """All nodes that answer are of a version without a journal."""
 
     def __init__(self, what: str) -> None:
-        super().__init__(
-            f"{what}: no node that answers has a journal; upgrade the nodes to this version"
-        )
+        super().__init__(f"{what}: no node that answers has a journal; upgrade the nodes to this version")
 
 
 def no_longer_kept(what: str, complete_since: int) -> GapError:
@@ -87,7 +85,7 @@ class JournalQueries:
     async def candles(self, symbol: str, interval: Duration, origin: Time | None, **arguments: Any) -> pb.CandlePage:
         """A page of candles."""
         interval_ns = duration_ns("interval", interval)
-        if not 0 < interval_ns < _NEVER or interval_ns % _SECOND_NS:
+        if not 0 < interval_ns < NEVER or interval_ns % _SECOND_NS:
             raise ValueError(f"interval: {interval_ns} ns are not a whole number of seconds, from 1 on")
         if origin is None:
             origin = 0 if interval_ns % _WEEK_NS else _MONDAY_NS
@@ -111,7 +109,7 @@ class JournalQueries:
         while True:
             page = await self._reads.read_remembered(
                 lambda stub: _unless_older(getattr(stub, method)(query, timeout=_ATTEMPT_S)),
-                lambda page: _NEVER if page is None else page.complete_since,
+                lambda page: NEVER if page is None else page.complete_since,
                 JournalStub,
             )
             if page is None:
@@ -154,7 +152,7 @@ def _range(
 
 def _bound(field: str, time: Time | None) -> int:
     """In the protocol 0 is no bound.  What is beyond its times becomes the first or the last of them."""
-    return 0 if time is None else max(1, min(time_ns(field, time), _NEVER - 1))
+    return 0 if time is None else max(1, min(time_ns(field, time), NEVER - 1))
 
 
 def _report_query(

@@ -8,8 +8,7 @@ from typing import Final
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport
 
-#: Values of ``exec_type``.
-_NEW: Final = "0"
+#: The ``exec_type`` of the report that a stop price was reached.
 _TRIGGERED: Final = "L"
 #: A rejected request and the end of a mass cancellation say nothing about an open order.
 _NO_CHANGE: Final = frozenset("9r")
@@ -42,9 +41,10 @@ def report_of(order: pb.OrderResponse) -> pb.Report:
     if order.HasField("last_report"):
         return order.last_report
     report = pb.Report(**{field: getattr(order, field) for field in (*_STATE, *_ATTRIBUTES, "self_trade")})
-    if order.found:
+    report.waiting = bool(order.stop_price or order.trail)
+    if order.found and order.leaves_qty:
         with localcontext(prec=_DIGITS):
-            report.order_qty = f"{Decimal(order.leaves_qty) + Decimal(order.cum_qty):f}"
+            report.order_qty = f"{Decimal(order.leaves_qty) + Decimal(order.cum_qty or 0):f}"
     return report
 
 
@@ -54,41 +54,29 @@ class OrderTracker:
     def __init__(self) -> None:
         self.open: dict[int, AnyReport] = {}
         self._by_client_id: dict[str, int] = {}
-        self._untriggered: set[int] = set()
 
     def find(self, key: int | str) -> AnyReport | None:
         """The open order with an order id (a number) or a client id (a text)."""
         return self.open.get(key if isinstance(key, int) else self._by_client_id.get(key, 0))
 
-    def is_untriggered(self, order_id: int) -> bool:
-        """Whether an open order still waits for its stop price."""
-        return order_id in self._untriggered
-
     def add(self, order: pb.OrderResponse) -> None:
         """Take an open order that was read, unless a report has told of it."""
         if order.found and order.order_id not in self.open:
             self.update(report_of(order))
-            if order.stop_price or order.trail:
-                self._untriggered.add(order.order_id)
 
     def update(self, report: AnyReport) -> AnyReport | None:
         """Take the account's next report; returns the one before it, if the order was open."""
-        order_id, kind = report.order_id, report.exec_type
+        order_id = report.order_id
         before = self.open.get(order_id)
-        if kind in _NO_CHANGE:
+        if report.exec_type in _NO_CHANGE:
             return before
         if before is not None and self._by_client_id.get(name := client_id(before)) == order_id:
             del self._by_client_id[name]
-        if not is_open(report):
+        if is_open(report):
+            self.open[order_id] = report
+            self._by_client_id[client_id(report)] = order_id
+        else:
             self.open.pop(order_id, None)
-            self._untriggered.discard(order_id)
-            return before
-        self.open[order_id] = report
-        self._by_client_id[client_id(report)] = order_id
-        if kind == _NEW and (report.stop_price or report.trail):
-            self._untriggered.add(order_id)
-        elif kind == _TRIGGERED:
-            self._untriggered.discard(order_id)
         return before
 
     def order_after(self, report: pb.Report) -> pb.OrderResponse:
@@ -97,10 +85,10 @@ class OrderTracker:
         if not is_full and (before := self.open.get(report.order_id)) is not None:
             # The reports of nodes without a journal have no attributes.
             report.MergeFrom(pb.Report(**{field: getattr(before, field) for field in _ATTRIBUTES}))
-        was_untriggered = self.is_untriggered(report.order_id) and report.exec_type != _TRIGGERED
+            report.waiting = before.waiting and report.exec_type != _TRIGGERED
         self.update(report)
         fields = {field: getattr(report, field) for field in (*_STATE, *_ATTRIBUTES)}
         order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
-        if not (was_untriggered or self.is_untriggered(report.order_id)):
+        if not report.waiting:
             order.stop_price = order.trail = ""
         return order

@@ -35,7 +35,7 @@ from matchengine.venue.client.feeds import (
     trade_batches,
     trades,
 )
-from matchengine.venue.client.journal_queries import JournalQueries, Page
+from matchengine.venue.client.journal_queries import NEVER, JournalQueries, Page
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
@@ -164,11 +164,16 @@ class ExchangeReader:
     async def parties(self, trade_id: int) -> pb.PartiesResponse:
         """Both reports of a trade, with the accounts that have traded; none if no node keeps it.
 
-        With certificates, only administrators may ask.
+        ``complete_since`` is set if there has been such a trade.  With certificates, only administrators may ask.
         """
         request = pb.PartiesRequest(trade_id=trade_id)
+
+        def lacking(found: pb.PartiesResponse) -> int:
+            # A node without a journal does not tell a trade that it has dropped from one that has never been.
+            return 0 if found.reports else found.complete_since or NEVER
+
         return await self._reads.read_remembered(
-            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lambda found: not found.reports, FeedsStub
+            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lacking, FeedsStub
         )
 
     async def gateway_sessions(self) -> pb.GatewaySessionsResponse:

@@ -1,0 +1,244 @@
+"""``matchengine executions`` and ``parties``, and what ``orders`` and ``trades`` print from the journal.
+
+Rules of this file.  Each page is printed before the next is read.  If rows are no longer kept, the command says from
+when on the journal is complete, and its exit code is not 0.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterable, Callable, Sequence
+from datetime import datetime
+from typing import Annotated, Any, TypeAlias
+
+from cyclopts import Parameter
+
+from matchengine.cli.exits import Exit, complain
+from matchengine.cli.loop import run
+from matchengine.cli.options import (
+    DEFAULT_ADDRESSES,
+    Account,
+    Addresses,
+    Json,
+    OptionalOrderName,
+    Tls,
+    whole,
+)
+from matchengine.cli.rows import REPORT_CSV, CsvRows, TableRows
+from matchengine.cli.show import execution_line, to_json
+from matchengine.cli.times import OptionalTime, SequenceOrTime
+from matchengine.errors import RefusedError
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.util.printable import printable
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import PageArguments, ReportArguments
+from matchengine.venue.client.columns import Column
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
+
+PrintRows: TypeAlias = Callable[[Sequence[Any]], None]
+
+Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
+Csv: TypeAlias = Annotated[
+    Flag, Parameter(help="Print CSV. An apostrophe precedes a text that a spreadsheet would execute or change.")
+]
+From: TypeAlias = Annotated[
+    OptionalTime,
+    Parameter(
+        name="--from", help="From this time on: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default."
+    ),
+]
+To: TypeAlias = Annotated[OptionalTime, Parameter(help="Before this time, written as `--from`.")]
+Last: TypeAlias = Annotated[int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Only the last so many.")]
+Symbol: TypeAlias = Annotated[str, Parameter(help="Only in this instrument.", show_default=False)]
+ClientId: TypeAlias = Annotated[
+    OptionalOrderName, Parameter(name="--id", help="Only the newest order with this client id.", show_default=False)
+]
+OrderId: TypeAlias = Annotated[
+    int, whole(0, 2**64 - 1), Parameter(help="Only the order with this id of the exchange.", show_default=False)
+]
+AllAccounts: TypeAlias = Annotated[
+    Flag, Parameter(help="In the place of `--account`. With certificates, this is for administrators.")
+]
+Cluster: TypeAlias = Annotated[
+    str,
+    Parameter(
+        help="Refuse any cluster but the one with this identity, such as a restored one, whose sequences differ.",
+        show_default=False,
+    ),
+]
+
+
+def executions(
+    *,
+    from_: Annotated[SequenceOrTime, Parameter(name="--from")] = 1,
+    to: To = None,
+    symbol: Symbol = "",
+    id_: ClientId = 0,
+    order_id: OrderId = 0,
+    last: Last = None,
+    all_: Annotated[Flag, Parameter(name="--all")] = False,
+    account: Account = 1,
+    all_accounts: AllAccounts = False,
+    cluster: Cluster = "",
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+    csv: Csv = False,
+) -> int:
+    """Print what an account has traded, the oldest first.
+
+    Example: `matchengine executions --account 7 --from 2026-12-22 --to 2026-12-23`
+
+    Each line begins with the report's sequence, its number among those of the account. With `--json`, each line is a
+    page. Exit code 1 if some reports are no longer kept.
+
+    Parameters
+    ----------
+    from_
+        From this time on: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default. Or from this sequence on.
+    all_
+        Print all reports about the account's orders, not only fills.
+
+    """
+    first, since = (1, from_) if isinstance(from_, datetime) else (from_, None)
+    is_selected = any((since, to, symbol, id_, order_id, last, all_accounts))
+    if is_selected and first > 1:
+        raise ValueError(f"--from {first} is a sequence, which goes without other conditions; give a time instead")
+    query = ReportArguments(
+        symbol=symbol,
+        cl_ord_id=id_,
+        order_id=order_id,
+        all_accounts=all_accounts,
+        executions=not all_,
+        **paging(since, to, last),
+    )
+    require_one_format(json=json, csv=csv)
+    print_reports = CsvRows(REPORT_CSV) if csv else lambda reports: _print_lines(reports, has_accounts=all_accounts)
+
+    def print_page(page: Any) -> None:
+        if json:
+            print(to_json(page))
+        else:
+            print_reports(list(page.reports))
+
+    async def read() -> Exit:
+        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
+            # Nodes without a journal lack most of the columns.
+            if is_selected or (csv and first == 1):
+                return await print_pages(reader.pages(reader.past_reports, **query), print_page, "older reports")
+            return await _print_by_sequence(reader, first, print_page, all_reports=all_)
+
+    return run(read())
+
+
+async def _print_by_sequence(
+    reader: ExchangeReader, first: int, print_page: Callable[[Any], None], *, all_reports: bool
+) -> Exit:
+    """Nodes without a journal serve this as well."""
+    code, more = Exit.OK, True
+    while more:
+        page = await reader.executions(first=first, all_reports=all_reports)
+        if page.known_from:
+            what = f"reports {first} to {page.known_from - 1} of account {reader.account}"
+            complain(no_longer_kept(what, page.complete_since))
+            code = Exit.FAILED
+        print_page(page)
+        sys.stdout.flush()
+        first, more = page.next, page.more
+    return code
+
+
+def _print_lines(reports: Sequence[pb.Report], *, has_accounts: bool) -> None:
+    for report in reports:
+        print(f"account {report.account}: " * has_accounts + execution_line(report))
+
+
+def parties(
+    trade_id: Annotated[int, whole(1, 2**63 - 1, "TRADE-ID")],
+    /,
+    *,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Show who has traded with whom. With certificates, this is for administrators.
+
+    Example: `matchengine parties 17`
+
+    Exit code 1 if the trade does not exist, or is no longer kept.
+
+    Parameters
+    ----------
+    trade_id
+        The trade's number, which both parties' reports and the list of trades have.
+
+    """
+
+    async def read() -> None:
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            found = await reader.parties(trade_id)
+            if json:
+                print(to_json(found))
+            else:
+                _print_lines(found.reports, has_accounts=True)
+            if found.complete_since and not found.reports:
+                raise no_longer_kept(f"trade {trade_id}", found.complete_since)
+            if not found.reports:
+                raise RefusedError(f"trade {trade_id} does not exist{await _doubt(reader)}")
+
+    run(read())
+    return Exit.OK
+
+
+async def _doubt(reader: ExchangeReader) -> str:
+    try:
+        await reader.journal_status()
+    except NoJournalError:
+        return ", or the nodes, which have no journal, have dropped it"
+    return ""
+
+
+# --- for all commands that read the journal ------------------------------------------------
+
+
+def identity(cluster: str) -> ClusterIdentity:
+    """The cluster of the option ``--cluster``."""
+    try:
+        return ClusterIdentity(cluster)
+    except ValueError:
+        rule = "16 hexadecimal digits, as `matchengine cluster status` shows them"
+        raise ValueError(f"--cluster {printable(cluster[:40])} is not {rule}") from None
+
+
+def paging(since: datetime | None, until: datetime | None, last: int | None) -> PageArguments:
+    """The options ``--from``, ``--to`` and ``--last`` as arguments of a query."""
+    if since and until and until <= since:
+        raise ValueError(f"--to {until} is not after --from {since}; it is the first time that is left out")
+    return PageArguments(since=since, until=until, limit=last or 0, newest=bool(last))
+
+
+def require_one_format(*, json: bool, csv: bool) -> None:
+    """Raise ValueError for both."""
+    if json and csv:
+        raise ValueError("--json and --csv: give one of them")
+
+
+def row_printer(table: Sequence[Column], cells: Sequence[Column], *, json: bool, csv: bool) -> PrintRows:
+    """What prints rows with the columns of ``table``, as CSV with ``cells``, or each as a line of JSON."""
+    require_one_format(json=json, csv=csv)
+    if json:
+        return lambda rows: sys.stdout.writelines(f"{to_json(row)}\n" for row in rows)
+    return CsvRows(cells) if csv else TableRows(table)
+
+
+async def print_pages(pages: AsyncIterable[Any], print_page: Callable[[Any], None], what: str) -> Exit:
+    """Print all pages; ``what`` names the rows that may be no longer kept."""
+    complete_since = 0
+    async for page in pages:
+        complete_since = max(complete_since, page.complete_since)
+        print_page(page)
+        sys.stdout.flush()
+    if complete_since:
+        complain(no_longer_kept(what, complete_since))
+    return Exit.FAILED if complete_since else Exit.OK

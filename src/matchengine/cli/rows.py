@@ -1,0 +1,106 @@
+"""Rows of the journal as a table or as CSV, a page at a time."""
+
+from __future__ import annotations
+
+import csv
+import re
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from matchengine.cli.show import attributes, moment, status_words
+from matchengine.util.printable import printable
+from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+
+#: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
+#: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
+_PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[A-Za-z].*", re.DOTALL)
+#: Of those texts, it takes these for truth values and dates.
+_VALUE: Final = re.compile(
+    r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
+)
+_NUMBERS: Final = (Kind.ID, Kind.ACCOUNT, Kind.COUNT, Kind.DECIMAL)
+
+#: A client id is one cell, whether it is a number or a text.
+_REPORT_CELLS: Final = {
+    **REPORT_COLUMNS,
+    "client_id": Column("client_id", Kind.TEXT, lambda report: report.text_id or str(report.cl_ord_id or "")),
+    "orig_client_id": Column("orig_client_id", Kind.TEXT, lambda r: r.orig_text_id or str(r.orig_cl_ord_id or "")),
+    "partner": Column("partner", Kind.TEXT, lambda report: str(report.partner or "")),
+    "status": Column("status", Kind.WORD, status_words),
+    "attributes": Column("attributes", Kind.WORD, lambda report: ", ".join(attributes(report))),
+}
+
+
+def _pick(columns: Mapping[str, Column], names: str) -> list[Column]:
+    return [columns[name] for name in names.split()]
+
+
+REPORT_CSV: Final = _pick(
+    _REPORT_CELLS,
+    "time sequence account symbol side order_id client_id orig_client_id exec_type ord_status reason "
+    "trade_id last_qty last_px fee liquidity position order_qty price leaves_qty cum_qty avg_px cum_notional "
+    "entry_time ord_type time_in_force expire_time stop_price trail display_quantity min_quantity "
+    "peg peg_offset floating post_only self_trade partner",
+)
+ORDER_TABLE: Final = _pick(
+    _REPORT_CELLS, "entry_time account order_id client_id symbol side order_qty price cum_qty avg_px status attributes"
+)
+TRADE_CELLS: Final = list(TRADE_COLUMNS.values())
+CANDLE_CSV: Final = list(CANDLE_COLUMNS.values())
+CANDLE_TABLE: Final = _pick(CANDLE_COLUMNS, "time open high low close volume notional trades")
+
+
+class CsvRows:
+    """Prints rows as CSV (RFC 4180), with a header.  Times are those of ISO 8601, in UTC and with nanoseconds."""
+
+    def __init__(self, columns: Sequence[Column]) -> None:
+        self._columns = columns
+        self._header = [[column.name for column in columns]]
+
+    def __call__(self, rows: Sequence[Any]) -> None:
+        """Print the next rows."""
+        formats = {Kind.TIME: _iso_time, Kind.TEXT: spreadsheet_text, Kind.FLAG: lambda flag: str(flag).lower()}
+        cells = [_cells(column, rows, formats) for column in self._columns]
+        csv.writer(sys.stdout, lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
+        self._header = []
+
+
+class TableRows:
+    """Prints rows in aligned columns, with a header.  A column grows if a later page needs it."""
+
+    def __init__(self, columns: Sequence[Column]) -> None:
+        self._columns = columns
+        self._widths = [len(column.name) for column in columns]
+        self._header = [[column.name for column in columns]]
+
+    def __call__(self, rows: Sequence[Any]) -> None:
+        """Print the next rows."""
+        cells = [_cells(column, rows, {Kind.TIME: moment, Kind.TEXT: printable}) for column in self._columns]
+        self._widths = [max([width, *map(len, each)]) for width, each in zip(self._widths, cells, strict=True)]
+        line = "  ".join(
+            f"{{:{'>' if column.kind in _NUMBERS else '<'}{width}}}"
+            for column, width in zip(self._columns, self._widths, strict=True)
+        )
+        for row in (*self._header, *zip(*cells, strict=True)):
+            print(line.format(*row).rstrip())
+        self._header = []
+
+
+def spreadsheet_text(text: str) -> str:
+    """A user's text, with an apostrophe before it if a spreadsheet would execute it or take it for a value.
+
+    A text that begins with an apostrophe gets one, too, so a program can always remove the first.
+    """
+    return text if _PLAIN.fullmatch(text) and not _VALUE.fullmatch(text) else f"'{text}"
+
+
+def _cells(column: Column, rows: Sequence[Any], formats: Mapping[Kind, Callable[[Any], str]]) -> list[str]:
+    text = formats.get(column.kind, str)
+    return ["" if value is None else text(value) for value in column.values(rows)]
+
+
+def _iso_time(time_ns: int) -> str:
+    seconds, rest = divmod(time_ns, 10**9)
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{rest:09}Z"
