@@ -160,7 +160,7 @@ class BatchesRequest(_message.Message):
     def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ..., commands: _Optional[bool] = ..., reports: _Optional[bool] = ..., updates: _Optional[bool] = ...) -> None: ...
 
 class JournalBatch(_message.Message):
-    __slots__ = ("index", "exchange_time", "command", "level", "appended_at", "client", "reports", "updates", "more")
+    __slots__ = ("index", "exchange_time", "command", "level", "appended_at", "client", "reports", "updates", "more", "marks")
     INDEX_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
@@ -170,6 +170,7 @@ class JournalBatch(_message.Message):
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     UPDATES_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     index: int
     exchange_time: int
     command: bytes
@@ -179,7 +180,8 @@ class JournalBatch(_message.Message):
     reports: bytes
     updates: bytes
     more: bool
-    def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., command: _Optional[bytes] = ..., level: _Optional[int] = ..., appended_at: _Optional[int] = ..., client: _Optional[str] = ..., reports: _Optional[bytes] = ..., updates: _Optional[bytes] = ..., more: _Optional[bool] = ...) -> None: ...
+    marks: bytes
+    def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., command: _Optional[bytes] = ..., level: _Optional[int] = ..., appended_at: _Optional[int] = ..., client: _Optional[str] = ..., reports: _Optional[bytes] = ..., updates: _Optional[bytes] = ..., more: _Optional[bool] = ..., marks: _Optional[bytes] = ...) -> None: ...
 
 class BatchesResponse(_message.Message):
     __slots__ = ("batches", "index", "instruments", "complete_since")

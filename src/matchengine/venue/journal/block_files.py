@@ -1,0 +1,154 @@
+"""The one format of the journal's files: numbered blocks, each with a checksum.
+
+    file  = block* | entry* | "MEJOURNL" | u32 version | u32 number of blocks
+    entry = u64 offset | u32 size | u32 CRC-32C
+
+Rules of this file.  A file is written once, under a temporary name.  A checksum covers the block, its number, the
+number of blocks, the file's name and the identity of the cluster, so no block is taken for another one.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from struct import Struct
+from typing import Final
+
+from google_crc32c import extend
+
+from matchengine.errors import CorruptionError
+from matchengine.replication.storage.files import (
+    FileSystem,
+    NotRegularError,
+    publish,
+    reading,
+    temporary_path,
+    write_all,
+)
+
+VERSION: Final = 1
+_MAGIC: Final = b"MEJOURNL"
+_TRAILER: Final = Struct("<8sII")
+_ENTRY: Final = Struct("<QII")
+#: number, number of blocks
+_PLACE: Final = Struct("<II")
+#: Blocks are written together up to this size.
+_WRITE_BYTES: Final = 4 * 2**20
+#: Errors that are about the file, unlike a lack of descriptors or of memory.
+_LOST: Final = (errno.ENOENT, errno.EIO, errno.EBADMSG)
+
+
+class DamageError(CorruptionError):
+    """The file ``name`` of the journal is gone, or cannot be trusted."""
+
+    def __init__(self, text: str = "", name: str = "") -> None:
+        super().__init__(text)
+        self.name = name
+
+
+class BlockFile:
+    """A file that is open for reading; ValueError for bytes that were not written so."""
+
+    def __init__(self, fs: FileSystem, handle: int, salt: bytes) -> None:
+        self._fs, self._handle, self._salt = fs, handle, salt
+        self.size = fs.size(handle)
+        magic, version, count = _TRAILER.unpack(self._read(self.size - _TRAILER.size, _TRAILER.size))
+        if magic != _MAGIC:
+            raise ValueError("it does not end as a file of the journal")
+        if version != VERSION:
+            raise ValueError(f"it has the format version {version}, and this program reads {VERSION}")
+        self.count: int = count
+
+    def block(self, number: int) -> bytes:
+        """One block."""
+        return self.blocks(number, 1)[0]
+
+    def blocks(self, first: int, count: int) -> list[bytes]:
+        """Consecutive blocks."""
+        if first + count > self.count:
+            raise ValueError(f"it has no block {first + count - 1}")
+        if not count:
+            return []
+        at = self.size - _TRAILER.size - (self.count - first) * _ENTRY.size
+        entries = [*_ENTRY.iter_unpack(self._read(at, count * _ENTRY.size))]
+        start = entries[0][0]
+        data, found = self._read(start, entries[-1][0] + entries[-1][1] - start), []
+        for number, (offset, size, checksum) in enumerate(entries, first):
+            found.append(data[offset - start : offset - start + size])
+            if extend(extend(0, found[-1]), self._salt + _PLACE.pack(number, self.count)) != checksum:
+                raise ValueError(f"block {number} does not match its checksum, or is of another cluster")
+        return found
+
+    def _read(self, offset: int, size: int) -> bytes:
+        if (
+            0 <= offset <= offset + size <= self.size
+            and len(data := self._fs.pread(self._handle, size, offset)) == size
+        ):
+            return data
+        raise ValueError(f"it has no {size} bytes at offset {offset}")
+
+
+class Directory:
+    """The files of a journal at ``path``, in the cluster with this ``identity``."""
+
+    def __init__(self, fs: FileSystem, path: Path, identity: bytes) -> None:
+        self.fs, self.path, self._identity = fs, path, identity
+
+    def write(self, name: str, blocks: Iterable[bytes]) -> int:
+        """Write a file, durably, and return its size; raises OSError."""
+        fs, temporary = self.fs, temporary_path(self.path / name)
+        handle, size = fs.create(temporary), 0
+        try:
+            for piece in _pieces(blocks, self._identity + name.encode()):
+                write_all(fs, handle, piece, size)
+                size += len(piece)
+            fs.fsync(handle)
+        except BaseException:
+            # On a full disk, the log needs the room.
+            with suppress(OSError):
+                fs.unlink(temporary)
+            raise
+        finally:
+            fs.close(handle)
+        publish(fs, temporary, self.path / name)
+        return size
+
+    @contextmanager
+    def open(self, name: str) -> Iterator[BlockFile]:
+        """The file.  A ValueError of the body, which decodes its blocks, becomes a DamageError too."""
+        path = self.path / name
+        try:
+            with reading(self.fs, path) as handle:
+                yield BlockFile(self.fs, handle, self._identity + name.encode())
+        except ValueError as error:
+            raise DamageError(f"{path}: {error}", name) from error
+        except OSError as error:
+            if error.errno not in _LOST and not isinstance(error, NotRegularError):
+                raise
+            raise DamageError(f"{path}: {error.strerror}", name) from error
+
+    def remove(self, names: Iterable[str]) -> None:
+        """Remove files, durably."""
+        is_changed = False
+        for name in names:
+            with suppress(FileNotFoundError):
+                self.fs.unlink(self.path / name)
+            is_changed = True
+        if is_changed:
+            self.fs.fsync_dir(self.path)
+
+
+def _pieces(blocks: Iterable[bytes], salt: bytes) -> Iterator[bytes]:
+    entries, waiting, offset, written = [], [], 0, 0
+    for block in blocks:
+        entries.append((offset, len(block), extend(0, block)))
+        waiting.append(block)
+        offset += len(block)
+        if offset - written >= _WRITE_BYTES:
+            yield b"".join(waiting)
+            waiting, written = [], offset
+    for number, (offset, size, checksum) in enumerate(entries):
+        waiting.append(_ENTRY.pack(offset, size, extend(checksum, salt + _PLACE.pack(number, len(entries)))))
+    yield b"".join((*waiting, _TRAILER.pack(_MAGIC, VERSION, len(entries))))

@@ -1,0 +1,81 @@
+"""Finds the segments in which a term occurs, without opening each of them.
+
+A catalog is a file with the summaries and the fingerprints of some segments, partition by partition.  It is a copy: a
+segment that is in no catalog is asked itself.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
+from struct import pack
+from typing import Final
+
+import msgspec
+
+from matchengine.venue.journal.block_files import Directory
+from matchengine.venue.journal.records import FINGERPRINT_BYTES, PARTITIONS, Summary
+from matchengine.venue.journal.segment import Segment
+
+SUFFIX: Final = ".catalog"
+#: Segments in a catalog.
+MEMBERS: Final = 32
+
+
+class Catalog:
+    """A file of ``disk_bytes`` about ``members``, some of which may be gone.  All methods raise DamageError."""
+
+    def __init__(self, directory: Directory, name: str, members: Sequence[Segment], disk_bytes: int) -> None:
+        self._directory, self.name, self.members, self.disk_bytes = directory, name, members, disk_bytes
+
+    @classmethod
+    def open(cls, directory: Directory, name: str) -> Catalog:
+        """The catalog in a file, of which only the summaries are read."""
+        with directory.open(name) as file:
+            members = msgspec.msgpack.decode(file.block(0), type=list[tuple[Summary, int]])
+            return cls(directory, name, [Segment(directory, *member) for member in members], file.size)
+
+    @classmethod
+    def write(cls, directory: Directory, members: Sequence[Segment]) -> Catalog:
+        """Write the catalog of segments; raises OSError."""
+        summaries = msgspec.msgpack.encode([(member.summary, member.disk_bytes) for member in members])
+        partitions = zip(*[member.fingerprints(0, PARTITIONS) for member in members], strict=True)
+        blocks = [b"".join((pack(f"<{len(each)}I", *accumulate(map(len, each))), *each)) for each in partitions]
+        name = f"{members[0].summary.after:020}-{members[-1].summary.until:020}{SUFFIX}"
+        return cls(directory, name, members, directory.write(name, [summaries, *blocks]))
+
+    def find(self, wanted: dict[int, list[bytes]]) -> Iterator[Segment]:
+        """The members that have any of the fingerprints, which are given by partition."""
+        start = 4 * len(self.members)
+        with self._directory.open(self.name) as file:
+            for number, fingerprints in wanted.items():
+                block = file.block(1 + number)
+                ends = memoryview(block[:start]).cast("I").tolist() if len(block) >= start else []
+                if not ends or ends[-1] != len(block) - start or ends != sorted(ends):
+                    raise ValueError(f"partition {number} is not as long as its parts")
+                for fingerprint in fingerprints:
+                    at = start
+                    while (at := block.find(fingerprint, at)) >= 0:
+                        member = bisect_right(ends, at - start)
+                        yield self.members[member]
+                        at = start + ends[member]
+
+
+def find(terms: Iterable[int], catalogs: Iterable[Catalog], segments: Iterable[Segment]) -> set[str]:
+    """The names of those ``segments`` in which any of the hashed terms occurs, and rarely of another one."""
+    wanted = defaultdict[int, list[bytes]](list)
+    for term in terms:
+        wanted[term % PARTITIONS].append((term >> 32).to_bytes(FINGERPRINT_BYTES, "little"))
+    left, found = {segment.name: segment for segment in segments}, set[str]()
+    for catalog in catalogs if wanted else ():
+        # A list, so that all members are taken out.
+        if any([left.pop(member.name, None) for member in catalog.members]):  # noqa: C419
+            found.update(member.name for member in catalog.find(wanted))
+    for segment in left.values() if wanted else ():
+        first = min(wanted)
+        partitions = segment.fingerprints(first, max(wanted) - first + 1)
+        if any(each in partitions[number - first] for number, some in wanted.items() for each in some):
+            found.add(segment.name)
+    return found

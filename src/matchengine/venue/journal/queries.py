@@ -1,0 +1,525 @@
+"""The queries of journal.proto on packed records.
+
+Each is a function of a :class:`View`, for :meth:`Journal.read`.  It sees the log up to the index ``until``, which has
+been applied.  Rejections are in no answer but that of :func:`last_report`.
+
+Rules of this file.  A token counts in the log, never in segments, so it holds on every node.  An answer has
+``complete_since`` unless the journal can prove that nothing of it lies in a gap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import lru_cache
+from itertools import islice
+from struct import Struct
+from typing import Final, Generic, TypeAlias, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from matchengine.errors import InputError
+from matchengine.exchange.full_reports import INDEX_AT, Liquidity, unpack_full_report
+from matchengine.exchange.layout import MAX_INSTRUMENTS, TRADE
+from matchengine.exchange.types import MAX_INT64, ExecType, OrdStatus
+from matchengine.venue.journal.cursors import sequence_at
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.journal.records import (
+    ACCOUNT,
+    ANY,
+    BOOKS,
+    CLIENT_ID,
+    FILLS,
+    INSTRUMENT,
+    OLD_ORDER,
+    REPORTS,
+    TRADES,
+    UNNUMBERED,
+    Gap,
+    Match,
+)
+from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.view import Part, View
+
+R = TypeVar("R")
+
+#: A page that has rows to come ends with the part in which it has looked through so much.
+MAX_SCAN_BYTES: Final = 64 * 2**20
+#: What opening a part counts.
+_PART_BYTES: Final = 256 * 1024
+#: Of reports and trades: a log index, and how many matching rows of that entry have been sent.  Of orders: an order id.
+#: Of candles: a time.
+_TOKEN: Final = Struct("<qq")
+_OPEN: Final = bytes([OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED])
+
+
+class Paging(msgspec.Struct, frozen=True):
+    """As in journal.proto; ``limit`` is at least 1."""
+
+    limit: int = 1000
+    after: bytes = b""
+    newest: bool = False
+
+
+class ReportQuery(msgspec.Struct, frozen=True, kw_only=True):
+    """As in journal.proto; ``account`` is None for all, and ``instruments`` are those that have had the symbol.
+
+    ``sequence`` is that of the account at ``until``.  With it, a gap in which the account has no report does not count.
+    """
+
+    account: int | None
+    sequence: int | None = None
+    instruments: Collection[int] | None = None
+    from_time: int = 0
+    to_time: int = 0
+    order_id: int = 0
+    cl_ord_id: int = 0
+    first_order_id: int = 0
+    first_trade_id: int = 0
+    executions: bool = False
+
+
+class TradeQuery(msgspec.Struct, frozen=True, kw_only=True):
+    """As in journal.proto, for trades and candles; ``instruments`` are those that have had the symbol.
+
+    ``sequence`` is that of the last of them, as in :class:`ReportQuery`.
+    """
+
+    instruments: Collection[int]
+    sequence: int | None = None
+    from_time: int = 0
+    to_time: int = 0
+    first_trade_id: int = 0
+
+
+class Candle(msgspec.Struct):
+    """The trades of one instrument in an interval, in ticks and lots."""
+
+    instrument: int
+    time: int
+    open: int
+    high: int
+    low: int
+    close: int
+    trades: int
+    first_trade_id: int
+    last_trade_id: int
+    volume: int
+    notional: int
+    taker_buy_volume: int
+    taker_buy_notional: int
+
+    def add(self, later: Candle) -> None:
+        """Take in the later trades of the same interval."""
+        self.high, self.low = max(self.high, later.high), min(self.low, later.low)
+        self.close, self.last_trade_id = later.close, later.last_trade_id
+        self.trades += later.trades
+        self.volume += later.volume
+        self.notional += later.notional
+        self.taker_buy_volume += later.taker_buy_volume
+        self.taker_buy_notional += later.taker_buy_notional
+
+
+class Page(msgspec.Struct, Generic[R]):
+    """As the pages in journal.proto."""
+
+    rows: list[R]
+    next: bytes = b""
+    more: bool = False
+    complete_since: int = 0
+
+
+#: Yields the matching rows of a part, block by block, each with its log index, and the size of the block.
+_Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int, R]], int]]]
+
+
+# --- reports and orders --------------------------------------------------------------------
+
+
+def reports(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+    """Full reports, in the order of the log."""
+    match = _report_match(query, until)
+    if query.executions:
+        match = replace(match, exec_type=ExecType.TRADE)
+    if not query.order_id and not query.cl_ord_id:
+        page, gaps = _page(view, _report_parts(view, match), match, paging, _read_reports)
+        return _with_gaps(view, page, gaps, query)
+    last, gaps = _find_order(view, query, until)
+    if not last:
+        return _with_gaps(view, Page([], paging.after), _within(view, gaps, match), query)
+    order = unpack_full_report(last)
+    match = replace(match, key=order.account, last_order_id=order.order_id)
+    match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
+    page, passed = _page(view, _order_parts(view, [order.order_id], view.parts), match, paging, _read_reports)
+    return _with_gaps(view, page, [*gaps, *[gap for gap in passed if gap.after < order.index]], query)
+
+
+def orders(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+    """The last report of each order, in the order of their ids.  A list has the orders whose first report is kept."""
+    after = _token(paging)[0]
+    match = _report_match(query, until)
+    match = replace(match, first_order_id=max(match.first_order_id, min(after + 1, MAX_INT64)), first_trade_id=0)
+    if query.order_id or query.cl_ord_id:
+        last, gaps = _find_order(view, query, until)
+        page = Page(loops.split(loops.select(last, replace(match, first_time=-MAX_INT64, last_time=MAX_INT64))))
+        page.rows = [
+            row for row in page.rows if match.first_time <= unpack_full_report(row).entry_time <= match.last_time
+        ]
+    else:
+        match = replace(match, exec_type=ExecType.NEW)
+        entered = Paging(paging.limit, b"", paging.newest)
+        page, gaps = _page(view, _report_parts(view, match), match, entered, _read_reports, needs_row=True)
+        if page.rows:
+            ids = [_order_id(row) for row in page.rows]
+            found = last_reports(view, query.account, ids, until)
+            page = Page([found.rows[place] for place in range(len(ids))], more=page.more)
+            gaps += _gaps_while_open(view, page.rows)
+    if not paging.newest:
+        page.next = _TOKEN.pack(_order_id(page.rows[-1]) if page.rows else after, 0)
+    if query.executions:
+        page.rows = [row for row in page.rows if unpack_full_report(row).cum_qty]
+    return _with_gaps(view, page, gaps, query)
+
+
+def last_reports(view: View, account: int | None, order_ids: Sequence[int], until: int) -> Page[bytes]:
+    """The last report of each of these orders, of an account or of any; empty for an order that has none here."""
+    last = dict.fromkeys(order_ids, b"")
+    ids = [order_id for order_id in last if 0 < order_id <= MAX_INT64]
+    for part in reversed(_order_parts(view, ids, _overlapping(view.parts, Match(key=ANY, last_index=until)))):
+        if not (left := {order_id: b"" for order_id in ids if not last[order_id]}):
+            break
+        key = ANY if account is None else account
+        match = Match(key=key, last_index=until, first_order_id=min(left), last_order_id=max(left))
+        for block in part.blocks(REPORTS, match):
+            loops.last_of_orders(loops.select(block, match), left)
+        last |= left
+    gaps = _gaps_while_open(view, filter(None, last.values()))
+    if unknown := [order_id for order_id in ids if not last[order_id]]:
+        gaps += _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(unknown)))
+    return Page([last[order_id] for order_id in order_ids], complete_since=view.complete_since(gaps))
+
+
+def last_report(view: View, query: ReportQuery, until: int) -> Page[bytes]:
+    """The last report of the order with the id or the client id of the query, which may be its rejection."""
+    last, gaps = _find_order(view, query, until)
+    if query.account is not None and not query.order_id:
+        match = Match(key=UNNUMBERED, account=query.account, cl_ord_id=query.cl_ord_id, exec_type=ExecType.REJECTED)
+        match = replace(match, first_index=_index(last) if last else 0, last_index=until)
+        rejection, part = _last_named(view, query.account, match)
+        if part is not None and last and _index(rejection) == _index(last):
+            entry = _entry_reports(part, _index(last))
+            last = max(last, rejection, key=entry.rfind)
+        elif rejection:
+            last, gaps = rejection, [gap for gap in view.gaps if _index(rejection) <= gap.after < until]
+    return _with_gaps(view, Page([last] if last else []), gaps, query)
+
+
+def parties(view: View, trade_id: int, until: int) -> Page[bytes]:
+    """Both reports of a trade, the taker's or in an auction the buyer's first; or none."""
+    if not 0 < trade_id <= MAX_INT64:
+        return Page([])
+    match = Match(key=ANY, last_index=until, first_trade_id=trade_id, last_trade_id=trade_id)
+    blocks = (block for part in _overlapping(view.parts, match) for block in part.blocks(REPORTS, match))
+    rows = [*islice((row for block in blocks for row in loops.split(loops.select(block, match))), 2)]
+    rows.sort(key=lambda row: ((report := unpack_full_report(row)).liquidity == Liquidity.MAKER, report.side))
+    return Page(rows, complete_since=0 if rows else view.complete_since(_within(view, view.gaps, match)))
+
+
+def _report_match(query: ReportQuery, until: int) -> Match:
+    wanted = bytearray(MAX_INSTRUMENTS + 1 if query.instruments is not None else 0)
+    for number in query.instruments or ():
+        wanted[number] = 1
+    return replace(
+        _match(query, until),
+        key=ANY if query.account is None else query.account,
+        first_order_id=min(query.first_order_id, MAX_INT64),
+        instruments=bytes(wanted),
+    )
+
+
+def _report_parts(view: View, match: Match) -> Sequence[Part]:
+    parts = _overlapping(view.parts, match)
+    if match.key == ANY:
+        return parts
+    are_fills = match.exec_type == ExecType.TRADE or match.first_trade_id
+    return view.having([loops.term(FILLS if are_fills else ACCOUNT, match.key)], parts)
+
+
+def _read_reports(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, bytes]], int]]:
+    if match.key == ANY:
+        # Only batches have the reports of different accounts in the order of the log.
+        chunks = [chunk for batch in part.batches(match.first_index - 1) for chunk in batch.reports]
+        blocks = reversed(chunks) if is_reversed else iter(chunks)
+    else:
+        blocks = part.blocks(REPORTS, match, is_reversed=is_reversed)
+    for block in blocks:
+        yield [(_index(row), row) for row in loops.split(loops.select(block, match))], len(block)
+
+
+def _order_parts(view: View, order_ids: Collection[int], parts: Sequence[Part]) -> list[Part]:
+    """Those of ``parts`` that may have reports of the orders."""
+    if not order_ids:
+        return []
+    first, last = min(order_ids), max(order_ids)
+    start = max((place for place, part in enumerate(parts) if 0 < part.summary.first_order_id <= first), default=0)
+    entering = {part for part in parts[start:] if 0 < part.summary.first_order_id <= last}
+    later = [part for part in parts[start:] if part not in entering]
+    found = entering.union(view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later))
+    return [part for part in parts[start:] if part in found]
+
+
+def _find_order(view: View, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:
+    """The last report of the order that a query names, or nothing, and the gaps that may have a better one."""
+    order_id, gaps = query.order_id, list[Gap]()
+    if query.cl_ord_id:
+        if query.account is None:
+            raise InputError("client_id: a client id names an order of one account; give the account")
+        match = Match(key=query.account, cl_ord_id=query.cl_ord_id, last_index=until)
+        named, _ = _last_named(view, query.account, match)
+        gaps = [gap for gap in view.gaps if (_index(named) if named else 0) <= gap.after < until]
+        if not named or order_id not in (0, _order_id(named)):
+            return b"", gaps
+        order_id = _order_id(named)
+    last = last_reports(view, query.account, [order_id], until).rows[0]
+    if last:
+        return last, gaps + _gaps_while_open(view, [last])
+    return b"", _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(order_id, MAX_INT64)))
+
+
+def _last_named(view: View, account: int, match: Match) -> tuple[bytes, Part | None]:
+    """The last matching report with a client id, and its part."""
+    parts = view.having([loops.term(CLIENT_ID, account, match.cl_ord_id)], _overlapping(view.parts, match))
+    for part in reversed(parts):
+        for block in part.blocks(REPORTS, match, is_reversed=True):
+            if found := loops.select(block, match):
+                return loops.split(found)[-1], part
+    return b"", None
+
+
+def _entry_reports(part: Part, index: int) -> bytes:
+    return b"".join([chunk for batch in part.batches(index - 1) if batch.index == index for chunk in batch.reports])
+
+
+def _index(report: bytes) -> int:
+    return int.from_bytes(report[INDEX_AT : INDEX_AT + 8], "little")
+
+
+def _order_id(report: bytes) -> int:
+    return unpack_full_report(report).order_id
+
+
+# --- trades and candles --------------------------------------------------------------------
+
+
+def trades(view: View, query: TradeQuery, paging: Paging, until: int) -> Page[tuple[int, bytes]]:
+    """Packed trades, each with its instrument."""
+
+    def read(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, tuple[int, bytes]]], int]]:
+        # The instruments of a symbol follow each other.
+        for number in sorted(query.instruments, reverse=is_reversed):
+            one = replace(match, key=number)
+            for block in part.blocks(BOOKS, one, is_reversed=is_reversed):
+                found = loops.trades(block, one)
+                each = (found[at : at + TRADE.size] for at in range(0, len(found), TRADE.size))
+                yield [(TRADE.unpack(trade)[3], (number, trade)) for trade in each], len(block)
+
+    match = _match(query, until)
+    page, gaps = _page(view, _trade_parts(view, query, match), match, paging, read)
+    return _with_gaps(view, page, gaps, query)
+
+
+def candles(
+    view: View, query: TradeQuery, paging: Paging, until: int, *, interval: int, origin: int = 0
+) -> Page[Candle]:
+    """Candles by time and instrument.  The limit counts times, and a candle is never divided between pages."""
+    origin %= interval
+
+    def start(time: int) -> int:
+        return max(-MAX_INT64, min(time + (origin - time) % interval, MAX_INT64))
+
+    match = _match(query, until)
+    first = max(match.first_time, _token(paging)[0]) if paging.after else match.first_time
+    match = replace(match, first_time=start(first), last_time=start(match.last_time + 1) - 1)
+    found, more = dict[int, dict[int, Candle]](), False
+    parts = _trade_parts(view, query, match)
+    for part in reversed(parts) if paging.newest else parts:
+        for number in query.instruments if _overlapping([part], match) else ():
+            for candle in _candles_of(part, replace(match, key=number), interval, origin):
+                known = found.setdefault(candle.time, {})
+                if number in known:
+                    earlier, later = sorted((known[number], candle), key=lambda each: each.first_trade_id)
+                    earlier.add(later)
+                    candle = earlier  # noqa: PLW2901
+                known[number] = candle
+        if len(found) > paging.limit:
+            # From here on, only what belongs to these candles is read.
+            times, more = sorted(found, reverse=paging.newest)[: paging.limit], True
+            found = {time: found[time] for time in times}
+            if paging.newest:
+                match = replace(match, first_time=times[-1])
+            else:
+                match = replace(match, last_time=min(times[-1] + interval - 1, MAX_INT64))
+    rows = [candle for time in sorted(found) for _, candle in sorted(found[time].items())]
+    page = _with_gaps(view, Page(rows), _within(view, view.gaps, match), query)
+    if not paging.newest:
+        page.next, page.more = _TOKEN.pack(min(rows[-1].time + 1, MAX_INT64), 0) if rows else paging.after, more
+    return page
+
+
+def _trade_parts(view: View, query: TradeQuery, match: Match) -> list[Part]:
+    return view.having([loops.term(TRADES, number) for number in query.instruments], _overlapping(view.parts, match))
+
+
+def _candles_of(part: Part, match: Match, interval: int, origin: int) -> Iterable[Candle]:
+    summary = part.summary
+    time = summary.min_time - (summary.min_time - origin) % interval
+    if (
+        isinstance(part, Segment)
+        and match.first_time <= time <= summary.max_time <= min(time + interval - 1, match.last_time)
+        and summary.until <= match.last_index
+        and match.first_trade_id <= summary.first_trade_id
+    ):
+        return [replace(candle, time=time) for candle in _whole_candle(part, match.key)]
+    return _fold(part, match, interval, origin)
+
+
+def _fold(part: Part, match: Match, interval: int, origin: int) -> list[Candle]:
+    packed = b"".join([loops.trades(block, match) for block in part.blocks(BOOKS, _of_trades(match))])
+    return [Candle(match.key, *fields) for fields in loops.fold(packed, interval, origin)]
+
+
+def _of_trades(match: Match) -> Match:
+    return replace(match, first_trade_id=max(match.first_trade_id, 1))
+
+
+# The statistics of a day are asked for again and again.
+@lru_cache(maxsize=8192)
+def _whole_candle(segment: Segment, instrument: int) -> list[Candle]:
+    return _fold(segment, Match(key=instrument), MAX_INT64, 0)
+
+
+# --- pages ---------------------------------------------------------------------------------
+
+
+def _match(query: ReportQuery | TradeQuery, until: int) -> Match:
+    return Match(
+        key=ANY,
+        last_index=until,
+        first_time=query.from_time or -MAX_INT64,
+        last_time=max(query.to_time - 1, -MAX_INT64) if query.to_time else MAX_INT64,
+        first_trade_id=min(query.first_trade_id, MAX_INT64),
+    )
+
+
+def _token(paging: Paging) -> tuple[int, int]:
+    if not paging.after:
+        return 0, 0
+    if len(paging.after) != _TOKEN.size:
+        raise InputError(f"after: {len(paging.after)} bytes are not the field next of a page")
+    first, count = _TOKEN.unpack(paging.after)
+    return first, count
+
+
+def _overlapping(parts: Sequence[Part], match: Match) -> list[Part]:
+    """The parts that may have matching records, by their summaries."""
+    if match.first_order_id:
+        # No order has a report before it is entered.
+        entered = (place for place, part in enumerate(parts) if 0 < part.summary.first_order_id <= match.first_order_id)
+        parts = parts[max(entered, default=0) :]
+    return [
+        part
+        for part in parts
+        if (each := part.summary).until >= match.first_index and each.after < match.last_index
+        if each.min_time <= match.last_time and each.max_time >= match.first_time
+        if each.first_trade_id <= match.last_trade_id and each.last_trade_id >= match.first_trade_id
+    ]
+
+
+def _page(
+    view: View, parts: Sequence[Part], match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
+) -> tuple[Page[R], list[Gap]]:
+    """A page of the matching rows, and the gaps that it passes.  With ``needs_row``, it is empty only at the end."""
+    index, count = _token(paging)
+    match = replace(match, first_index=max(index, 0))
+    parts = _overlapping(parts, match)
+    found = list[tuple[int, R]]()
+    if paging.newest:
+        # The rows that the token skips are the first ones, so they are known only when all are found.
+        for rows, _ in (each for part in reversed(parts) for each in read(part, match, True)):
+            found += reversed(rows)
+            if len(found) >= paging.limit and found[paging.limit - 1][0] > index:
+                match = replace(match, first_index=found[paging.limit - 1][0])
+                break
+        found = [row for place, row in enumerate(reversed(found)) if place >= count or row[0] != index]
+        return Page([row for _, row in found[-paging.limit :]]), _within(view, view.gaps, match)
+    skipped = scanned = 0
+    page = Page[R]([])
+    for part in parts:
+        if scanned >= MAX_SCAN_BYTES and (page.rows or not needs_row):
+            index, count, page.more = part.summary.after + 1, 0, True
+            match = replace(match, last_index=part.summary.after)
+            break
+        scanned += _PART_BYTES
+        for rows, size in read(part, match, False):
+            scanned += size
+            for row_index, row in rows:
+                if row_index == match.first_index and skipped < _token(paging)[1]:
+                    skipped += 1
+                elif len(page.rows) == paging.limit:
+                    page.next, page.more = _TOKEN.pack(index, count), True
+                    return page, _within(view, view.gaps, replace(match, last_index=index))
+                else:
+                    page.rows.append(row)
+                    index, count = row_index, count + 1 if row_index == index else 1
+    page.next = _TOKEN.pack(index, count)
+    return page, _within(view, view.gaps, match)
+
+
+# --- gaps ----------------------------------------------------------------------------------
+
+
+def _within(view: View, gaps: Iterable[Gap], match: Match) -> list[Gap]:
+    """The gaps that may have matching records, by what is known of the parts around them."""
+    found = [
+        gap
+        for gap in gaps
+        if gap.until >= match.first_index and gap.after < match.last_index
+        if gap.time >= match.first_time and gap.since <= match.last_time
+    ]
+    if found and (match.first_order_id or match.first_trade_id):
+        first, last = 0, MAX_INT64
+        for each in (part.summary for part in view.parts):
+            if 0 < each.first_order_id <= match.first_order_id or 0 < each.first_trade_id <= match.first_trade_id:
+                first = each.after
+            if each.last_trade_id >= match.last_trade_id:
+                last = min(last, each.until)
+        found = [gap for gap in found if first <= gap.after < last]
+    return found
+
+
+def _gaps_while_open(view: View, last: Iterable[bytes]) -> list[Gap]:
+    """The gaps behind any of the reports that leaves its order open."""
+    first = min((_index(report) for report in last if report[1] in _OPEN), default=MAX_INT64)
+    return [gap for gap in view.gaps if gap.after >= first]
+
+
+def _with_gaps(view: View, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
+    """The page with ``complete_since``, unless the sequence of the query goes on without a break across all gaps."""
+    if isinstance(query, TradeQuery):
+        column, kind, keys = BOOKS, INSTRUMENT, query.instruments
+    else:
+        column, kind, keys = REPORTS, ACCOUNT, () if query.account is None else (query.account,)
+    if gaps and keys:
+        parts = view.having([loops.term(kind, key) for key in keys], view.parts)
+
+        def sequences(some: Sequence[Part], *, is_end: bool) -> list[int]:
+            return [found for key in keys if (found := sequence_at(some, column, key, is_end=is_end)) is not None]
+
+        def is_harmless(gap: Gap) -> bool:
+            before = sequences([part for part in parts if part.summary.after < gap.after], is_end=True)
+            behind = sequences([part for part in parts if part.summary.after >= gap.until], is_end=False)
+            return max(before, default=0) == min(behind, default=query.sequence)
+
+        gaps = [gap for gap in set(gaps) if not is_harmless(gap)]
+    page.complete_since = view.complete_since(gaps)
+    return page

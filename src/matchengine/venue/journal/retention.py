@@ -1,0 +1,86 @@
+"""Which files of a journal go, which are merged, and when it keeps a snapshot.
+
+The oldest kept batches can be executed again only from a checkpoint, so the journal is cut at checkpoints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from matchengine.exchange.types import MAX_INT64
+from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.view import View
+
+#: A full journal has about so many checkpoints.
+_STEPS: Final = 8
+
+
+@dataclass(frozen=True)
+class Retention:
+    """Entries stay for at least ``max_age_ns``, unless the files would have more than ``max_bytes``."""
+
+    max_bytes: int = MAX_INT64
+    max_age_ns: int = MAX_INT64
+
+    @property
+    def step_bytes(self) -> int:
+        """About so much goes at a time."""
+        return self.max_bytes // _STEPS
+
+    def wants_checkpoint(self, view: View, time: int) -> bool:
+        """Whether a snapshot of this exchange time is far enough from the last checkpoint, or a gap lies between."""
+        if not view.checkpoints and view.gaps:
+            return True
+        if view.checkpoints:
+            entry, since, size = view.checkpoints[-1]
+        else:
+            # The empty exchange before the first entry needs no file.
+            entry, since, size = 0, min(part.summary.min_time for part in view.parts), 0
+        written = sum(each.disk_bytes for each in view.segments if each.summary.after >= entry)
+        return (
+            any(gap.until > entry for gap in view.gaps)
+            or written >= max(self.step_bytes, size)
+            or time - since >= self.max_age_ns // _STEPS
+        )
+
+    def cut(self, view: View, now_ns: int) -> tuple[int, int]:
+        """The index up to which the entries go, and the exchange's time at it."""
+        ends = sorted(
+            [(gap.until, gap.time, 0) for gap in view.missing]
+            + [(each.summary.until, each.summary.time, each.disk_bytes) for each in view.segments]
+            + [(each.entry + 1, each.time, each.disk_bytes) for each in view.checkpoints]
+        )
+        stops = [(each.entry, each.time) for each in view.checkpoints]
+        by_age = by_size = (view.dropped, view.dropped_time)
+        for index, time in stops:
+            if time >= now_ns - self.max_age_ns:
+                break
+            by_age = (index, time)
+        excess = view.disk_bytes - self.max_bytes
+        for index, time, size in ends:
+            if excess <= 0:
+                break
+            by_size, excess = (min(index, view.durable), time), excess - size
+        if by_size[0] > view.dropped:
+            # The size is a hard limit, also if there is no checkpoint, or nothing would be left behind it.
+            by_size = next((stop for stop in stops if by_size[0] <= stop[0] < view.durable), by_size)
+        return max(by_age, by_size)
+
+
+def mergeable(view: View, table_bytes: int) -> Iterator[list[Segment]]:
+    """Stretches of small segments to which nothing will be added, each for one segment of at most ``table_bytes``."""
+    stops = {each.entry for each in view.checkpoints}
+    some, size = list[Segment](), 0
+    for segment in view.segments:
+        # Empty segments count too, so that their number stays bounded.
+        more = max(segment.summary.size, table_bytes // 64)
+        after = segment.summary.after
+        if some and (size + more > table_bytes or after != some[-1].summary.until or after in stops):
+            # A large segment is not written again for the sake of a small one.
+            if len(some) > 1 and 2 * max(each.summary.size for each in some) <= table_bytes:
+                yield some
+            some, size = [], 0
+        some.append(segment)
+        size += more

@@ -1,0 +1,74 @@
+"""What a journal has at one moment, for a reader on any thread."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple, TypeAlias
+
+from matchengine.venue.journal import catalog
+from matchengine.venue.journal.records import Gap
+from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.table import Table
+
+Part: TypeAlias = Segment | Table
+
+
+class Checkpoint(NamedTuple):
+    """A snapshot of the exchange behind the log entry ``entry``, at its ``time``, in a file of ``disk_bytes``."""
+
+    entry: int
+    time: int
+    disk_bytes: int
+
+
+@dataclass(frozen=True)
+class View:
+    """Everything is in the order of the log.  Only the last table changes: it takes all further entries.
+
+    ``tables`` are consecutive, and those behind the index ``durable`` are in no segment yet.  The entries up to
+    ``dropped``, at which the exchange's time was ``dropped_time``, are beyond the retention.
+    """
+
+    tables: tuple[Table, ...]
+    segments: tuple[Segment, ...] = ()
+    catalogs: tuple[catalog.Catalog, ...] = ()
+    checkpoints: tuple[Checkpoint, ...] = ()
+    durable: int = 0
+    dropped: int = 0
+    dropped_time: int = 0
+
+    @cached_property
+    def parts(self) -> Sequence[Part]:
+        """Each entry once: in its segment, which has indexes, or else in its table."""
+        return (*self.segments, *[table for table in self.tables if table.summary.after >= self.durable])
+
+    @cached_property
+    def missing(self) -> Sequence[Gap]:
+        """What is within the retention, and not here."""
+        found, until, time = [], self.dropped, self.dropped_time
+        for part in self.parts:
+            if part.summary.after > until:
+                found.append(Gap(until, part.summary.after, time, part.summary.since))
+            until, time = part.summary.until, part.summary.time
+        return found
+
+    @cached_property
+    def gaps(self) -> Sequence[Gap]:
+        """All that is not here."""
+        return [Gap(0, self.dropped, 0, self.dropped_time), *self.missing] if self.dropped else self.missing
+
+    def complete_since(self, gaps: Sequence[Gap]) -> int:
+        """The time from which on nothing is lacking, or 0 if there are no ``gaps``, which are those that matter."""
+        return max(gap.time for gap in self.gaps) + 1 if gaps else 0
+
+    @property
+    def disk_bytes(self) -> int:
+        """The size of its files."""
+        return sum(each.disk_bytes for files in (self.segments, self.catalogs, self.checkpoints) for each in files)
+
+    def having(self, terms: Iterable[int], parts: Sequence[Part]) -> list[Part]:
+        """Those of ``parts`` in which any of the hashed terms may occur."""
+        names = catalog.find(terms, self.catalogs, [part for part in parts if isinstance(part, Segment)])
+        return [part for part in parts if isinstance(part, Table) or part.name in names]
