@@ -30,6 +30,8 @@ BIN := $(VENV)/bin
 RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
 KERNEL := src/matchengine/exchange/kernel
+# Cython modules outside the kernel, which compile in seconds.
+STAND_ALONE := $(filter-out $(KERNEL)/%,$(shell find src -name '*.pyx' -o -name '*.pxd'))
 COMPILED := $(VENV)/.compiled
 # The demonstrations send so few orders that they need not wait for the compiler.  A compiled kernel has to be current.
 DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))
@@ -71,14 +73,16 @@ ifeq ($(filter kernel,$(MAKECMDGOALS))$(wildcard $(KERNEL)/*.so),kernel)
 .PHONY: $(COMPILED)
 endif
 
-kernel: $(COMPILED) ## Compile the matching kernel if its source has changed
+kernel: $(COMPILED) ## Compile the matching kernel and the Cython modules if their source has changed
 
 # Python prefers the compiled module to the source beside it, so every target that runs code has to compile first.
 # New packages alone are no reason to compile again, unless the kernel cannot be loaded with them.
-$(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py $(KERNEL)/*.pyx $(KERNEL)/*.pxd)
-	@if [[ "$?" != "$(STAMP)" ]] || ! $(BIN)/python -c "import matchengine.exchange.kernel.kernel"; then \
-		echo "make: compiling the matching kernel, which takes one to two minutes ..." && rm -f $(KERNEL)/*.so && \
+$(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py $(KERNEL)/*.pyx $(KERNEL)/*.pxd) $(STAND_ALONE)
+	@if [[ -n "$(filter-out $(STAMP) $(STAND_ALONE),$?)" ]] || ! $(BIN)/python -c "import matchengine.exchange.kernel.kernel"; then \
+		echo "make: compiling the matching kernel, which takes one to two minutes ..." && find src -name '*.so' -delete && \
 		$(BIN)/python setup.py --quiet build_ext --inplace; \
+	elif [[ "$?" != "$(STAMP)" ]]; then \
+		MATCHENGINE_KEEP_KERNEL=1 $(BIN)/python setup.py --quiet build_ext --inplace; \
 	fi
 	@touch $@
 
@@ -221,5 +225,6 @@ install: ## Install the commands into PREFIX (default ~/.local)
 	ln -sf $(PREFIX)/share/matchengine/bin/matchengine $(PREFIX)/share/matchengine/bin/raftadmin $(PREFIX)/bin/
 
 clean: ## Remove all build products
-	rm -rf $(VENV) build dist $(KERNEL)/*.so src/*.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf $(VENV) build dist src/*.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	find src -name '*.so' -delete
 	find src tests benchmarks examples -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -1,8 +1,9 @@
-"""Compiles the matching kernel with mypyc, and its fast path with Cython; everything else is in pyproject.toml.
+"""Compiles the matching kernel with mypyc and Cython, and every other ``.pyx`` file; the rest is in pyproject.toml.
 
-If it cannot be compiled (no C compiler, no Python headers), the build continues, and the kernel runs as plain Python,
-which is slower.  ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the
-build, and ``MATCHENGINE_COMPILE=copy`` takes the modules that ``make kernel`` has compiled.
+If something cannot be compiled (no C compiler, no Python headers), the build continues, and plain Python runs in its
+place, which is slower.  ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end
+the build, and ``MATCHENGINE_COMPILE=copy`` takes the modules that ``make kernel`` has compiled.
+``MATCHENGINE_KEEP_KERNEL=1`` leaves the kernel as it is, which takes minutes where the others take seconds.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from setuptools.command.build_ext import build_ext
 
 KERNEL = Path("src/matchengine/exchange/kernel")
 PACKAGE = "matchengine.exchange.kernel"
+#: Modules that stand alone.  Each has a twin in plain Python, which takes its place if it cannot be imported.
+STAND_ALONE = sorted(path for path in Path("src").rglob("*.pyx") if path.parent != KERNEL)
 GROUP = f"{PACKAGE}.native"
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
 #: Hash codes rely on overflows that wrap around.  The kernel exports no functions, so the compiler may inline them, and
@@ -55,17 +58,44 @@ CONSTANT = re.compile(r"^(\w+): Final = (-?\d\w*)(?:  #.*)?$", re.MULTILINE)
 
 
 def extensions(directory: str) -> list[Extension]:
-    """The kernel's modules, translated to C in ``directory``."""
+    """All modules, translated to C in ``directory``."""
     if COMPILE == "0":
         return []
     if COMPILE == "copy":
-        return [Extension(f"{PACKAGE}.{path.name.partition('.')[0]}", [str(path)]) for path in compiled()]
+        return [Extension(module_name(path), [str(path)]) for path in compiled()]
     try:
-        from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
-        from mypyc.build import mypycify  # noqa: PLC0415 - as above
+        built = [] if os.environ.get("MATCHENGINE_KEEP_KERNEL") == "1" else kernel_extensions(directory)
+        built += stand_alone_extensions(directory)
     except ImportError as error:
         give_up(error)
         return []
+    for extension in built:
+        extension.optional = COMPILE != "1"
+    return built
+
+
+def module_name(path: Path) -> str:
+    """The name under which a file in ``src`` is imported."""
+    return ".".join((*path.parts[1:-1], path.name.partition(".")[0]))
+
+
+def stand_alone_extensions(directory: str) -> list[Extension]:
+    """Those outside the kernel."""
+    from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
+
+    flags = [*FLAGS, "-fno-strict-aliasing", "-Wno-unused-function", *os.environ.get("CFLAGS", "").split()]
+    modules = [
+        Extension(module_name(path), [str(path)], include_dirs=[str(path.parent)], extra_compile_args=flags)
+        for path in STAND_ALONE
+    ]
+    return cythonize(modules, include_path=["src"], build_dir=directory, language_level=3, quiet=True)
+
+
+def kernel_extensions(directory: str) -> list[Extension]:
+    """Those of the kernel."""
+    from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
+    from mypyc.build import mypycify  # noqa: PLC0415 - as above
+
     modules = sorted(str(path) for path in KERNEL.glob("*.py") if path.name != "__init__.py")
     # The kernel imports no other part of the package, so its types can be checked without further dependencies.
     options = ["--config-file=", "--strict", "--follow-imports=skip", f"--cache-dir={directory}/types"]
@@ -80,8 +110,6 @@ def extensions(directory: str) -> list[Extension]:
     built[0].extra_compile_args += [*FLAGS, *limits, "-include", str(rare), *os.environ.get("CFLAGS", "").split()]
     write_constants(code.parent)
     built[1:1] = cythonize([fast_path(built[0])], include_path=[directory, "src"], build_dir=directory, quiet=True)
-    for extension in built:
-        extension.optional = COMPILE != "1"
     return built
 
 
@@ -106,21 +134,22 @@ def fast_path(kernel: Extension) -> Extension:
 
 def compiled() -> list[Path]:
     """The modules that ``make kernel`` has compiled for this Python."""
-    found = sorted(KERNEL.glob(f"*{get_config_var('EXT_SUFFIX')}"))
-    if not found:
+    suffix = get_config_var("EXT_SUFFIX")
+    kernel, others = sorted(KERNEL.glob(f"*{suffix}")), [path.with_suffix(suffix) for path in STAND_ALONE]
+    if not kernel or not all(path.exists() for path in others):
         raise SystemExit("matchengine: there is no compiled kernel to copy; run make kernel")
-    return found
+    return kernel + others
 
 
 def give_up(reason: object) -> None:
-    """Report that the kernel is not compiled, or end the build."""
+    """Report that something is not compiled, or end the build."""
     print(f"matchengine: the kernel is not compiled and will be slower: {reason}", file=sys.stderr)
     if COMPILE == "1":
         raise SystemExit(1)
 
 
 class BuildKernel(build_ext):
-    """Compiles all modules or none, because a mixture could not be imported."""
+    """Compiles all modules of the kernel or none, because a mixture could not be imported."""
 
     def finalize_options(self) -> None:
         """Use all processors: one module has all the code, but each of the others takes half a second."""
@@ -135,14 +164,19 @@ class BuildKernel(build_ext):
             super().build_extension(ext)
 
     def run(self) -> None:
-        """Compile, and delete all compiled modules if one is missing."""
-        super().run()
-        places = [Path(self.get_ext_fullpath(extension.name)) for extension in self.extensions]
-        if all(place.exists() for place in places):
-            return
-        give_up("the C compiler failed, see above")
-        for place in places:
+        """Compile, and delete all modules of the kernel if one of them is missing."""
+        places = {extension.name: Path(self.get_ext_fullpath(extension.name)) for extension in self.extensions}
+        # Otherwise an old module would pass for one that has failed.
+        for place in places.values():
             place.unlink(missing_ok=True)
+        super().run()
+        missing = [name for name, place in places.items() if not place.exists()]
+        if missing:
+            give_up("the C compiler failed, see above")
+        if any(name.startswith(PACKAGE) for name in missing):
+            for name, place in places.items():
+                if name.startswith(PACKAGE):
+                    place.unlink(missing_ok=True)
 
 
 with tempfile.TemporaryDirectory(prefix="matchengine-build-") as scratch:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from plain_kernel import KERNEL, SourceOnly
 
 from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
+from matchengine.exchange.recorder import Recorder
 
 ENGINE = "matchengine.exchange.matching_engine"
 
@@ -30,6 +31,7 @@ def uncompiled():
 
 
 PLAIN = uncompiled()
+PLAIN[ENGINE].MatchingEngine.recorder_class = Recorder
 
 
 @contextmanager
@@ -43,8 +45,10 @@ def limited_work(build, work):
         module._WORK = kept
 
 
-if os.environ.get("MATCHENGINE_REQUIRE_COMPILED") == "1" and not IS_COMPILED:
-    raise RuntimeError("the kernel is not compiled; MATCHENGINE_REQUIRE_COMPILED asks for it")
+if os.environ.get("MATCHENGINE_REQUIRE_COMPILED") == "1" and (
+    not IS_COMPILED or MatchingEngine.recorder_class is Recorder
+):
+    raise RuntimeError("the kernel or the recorder is not compiled; MATCHENGINE_REQUIRE_COMPILED asks for it")
 
 #: Every build that there is; where the kernel is not compiled, both names would mean the same.
 #: The one that nodes use is first: of some long tests, a brief run has only the first case.

@@ -195,12 +195,12 @@ def compare(build, seed, batches, level=NEWEST_LEVEL, raised_after=None):
 def answers_hash(build, seed, batches):
     """The hash of what an engine answers and tells, in steps of any size, and of what it restores now and then."""
     chance, said = random.Random(seed), sha256()
-    engine = listed(build(seed), 2)
+    engine = listed(build(seed, is_recorded=True), 2)
     for time in range(batches):
         said.update(executed(engine, random_batch(chance), time, chance.choice((1, 5, 30, 10_000))))
-        said.update(b"".join(engine.take_notices()))
+        said.update(b"".join(engine.take_notices() + engine.take_full_reports() + engine.take_updates()))
         if chance.random() < 0.25:
-            engine, restored = build(seed), engine
+            engine, restored = build(seed, is_recorded=True), engine
             engine.restore(restored.snapshot())
         engine.check()
         said.update(engine.state_hash())

@@ -16,12 +16,13 @@ from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
-#: The first two compiled modules have all the code.  The others only give it names, so the usual ones will do.
-CODE = ("native__mypyc*.so", "fast_path*.so")
+#: These compiled modules have all the code.  The others only give it names, so the usual ones will do.
+CODE = ("native__mypyc*.so", "fast_path*.so", "fast_recorder*.so")
 BUILD = """
 import runpy, setuptools
 setup = setuptools.setup
-setuptools.setup = lambda **options: setup(**{**options, "ext_modules": options["ext_modules"][:2]})
+has_code = lambda module: module.name.endswith(("__mypyc", ".fast_path", ".fast_recorder"))
+setuptools.setup = lambda ext_modules, **options: setup(ext_modules=[*filter(has_code, ext_modules)], **options)
 runpy.run_path("setup.py")
 """
 SEEDS = range(60)

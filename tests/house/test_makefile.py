@@ -11,22 +11,26 @@ ROOT = Path(__file__).resolve().parents[2]
 KERNEL = "src/matchengine/exchange/kernel"
 #: Stands for the Python of .venv, and writes down what it was to run.
 PYTHON = """#!/bin/sh
-echo "$*" >>ran
+echo "$MATCHENGINE_KEEP_KERNEL $*" >>ran
 """
 INSTALLED = (".venv/.runnable", ".venv/.installed", ".venv/.compiled")
 SOURCE, MODULE = f"{KERNEL}/kernel.py", f"{KERNEL}/kernel.so"
+STAND_ALONE = "src/matchengine/exchange/fast_recorder"
 
 
 @pytest.mark.parametrize(
     ("target", "touched", "compiles"),
     [
-        ("kernel", INSTALLED, True),
-        ("kernel", (*INSTALLED, MODULE), False),
-        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_path.pyx"), True),
-        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_state.pxd"), True),
-        ("demo", INSTALLED[:1], False),
-        ("demo-web", INSTALLED[:1], False),
-        ("demo", (*INSTALLED, MODULE, SOURCE), True),
+        ("kernel", INSTALLED, "all"),
+        ("kernel", (*INSTALLED, MODULE), ""),
+        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_path.pyx"), "all"),
+        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_state.pxd"), "all"),
+        ("kernel", (*INSTALLED, MODULE, f"{STAND_ALONE}.pyx"), "others"),
+        ("kernel", (*INSTALLED, MODULE, f"{STAND_ALONE}.pxd"), "others"),
+        ("kernel", (f"{STAND_ALONE}.pyx", *INSTALLED, MODULE), ""),
+        ("demo", INSTALLED[:1], ""),
+        ("demo-web", INSTALLED[:1], ""),
+        ("demo", (*INSTALLED, MODULE, SOURCE), "all"),
     ],
 )
 def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target, touched, compiles):
@@ -41,4 +45,5 @@ def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target,
         os.utime(tmp_path / name, (time, time))
     subprocess.run(["make", target], cwd=tmp_path, check=True, capture_output=True)
     ran = tmp_path / "ran"
-    assert (ran.exists() and "build_ext" in ran.read_text()) is compiles
+    builds = [line for line in ran.read_text().splitlines() if "build_ext" in line] if ran.exists() else []
+    assert "".join("others" if line.startswith("1 ") else "all" for line in builds) == compiles

@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Callable, Generator, Iterable, Iterator
 from heapq import nsmallest
 from types import FunctionType
-from typing import Final
+from typing import ClassVar, Final
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL, BaseEngine
 from matchengine.exchange.codec import (
@@ -31,7 +31,7 @@ from matchengine.exchange.kernel.unseen_orders import FOR_CLOSE, offset_of, refe
 from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position, Quote
 from matchengine.exchange.recorder import Recorder
-from matchengine.exchange.recording import Recording, plain_seeds, seed_of
+from matchengine.exchange.recording import BestRecorder, Recording, plain_seeds, seed_of
 from matchengine.exchange.snapshot import (
     ORDER,
     STEP,
@@ -65,7 +65,6 @@ IS_COMPILED: Final = not isinstance(Kernel.step, FunctionType)
 if IS_COMPILED:
     from matchengine.exchange.kernel import fast_path
 _FAST_PATH: Final = fast_path.run if IS_COMPILED else None
-_RECORDER: Final = Recorder
 #: Work per step: this many fills, or a quarter as many commands.  It takes 1 to 2 ms, or several if every order is in
 #: another part of the memory.  A batch of 1,000 orders nearly always fits, because a node pauses between steps.
 _WORK: Final = 5120 if IS_COMPILED else 512
@@ -90,6 +89,8 @@ class MatchingEngine(BaseEngine):
     ``is_recorded`` says whether the engine makes book updates and full reports.
     """
 
+    recorder_class: ClassVar[type[Recorder]] = BestRecorder
+
     def __init__(self, seed: int = 0, *, level: int = NEWEST_LEVEL, is_recorded: bool = False) -> None:
         super().__init__(level)
         self._seed = seed & MAX_INT64
@@ -98,7 +99,7 @@ class MatchingEngine(BaseEngine):
         self._recording = self._new_recording()
 
     def _new_recording(self) -> Recording | None:
-        return Recording(_RECORDER(self._seed)) if self._is_recorded else None
+        return Recording(self.recorder_class(self._seed)) if self._is_recorded else None
 
     def _new_kernel(self, level: int) -> Kernel:
         kernel = Kernel(self._seed, self._is_recorded, _FAST_PATH)

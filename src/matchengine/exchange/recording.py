@@ -14,6 +14,13 @@ from matchengine.exchange.recorder import LACKS_FILLS, RECORDED_ORDER, RecordedO
 from matchengine.exchange.snapshot import encode_recorded
 from matchengine.exchange.types import OrderFlag, OrdStatus, OrdType, TimeInForce, Trail
 
+#: The compiled recorder, if there is one.
+BestRecorder: type[Recorder]
+try:
+    from matchengine.exchange.fast_recorder import Recorder as BestRecorder
+except ImportError:
+    BestRecorder = Recorder
+
 #: The full reports for so many bytes of reports have at most 1 MiB.
 _PIECE_BYTES: Final = 2**20 // MAX_FULL_BYTES * REPORT_BYTES
 _NOT_SOUND: Final = "the recorder is not sound: a batch ended in the middle"

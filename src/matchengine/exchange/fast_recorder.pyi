@@ -1,0 +1,3 @@
+from matchengine.exchange import recorder
+
+class Recorder(recorder.Recorder): ...
