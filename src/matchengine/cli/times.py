@@ -27,7 +27,9 @@ def parse_time(text: str, now: datetime) -> datetime:
         if words == "now":
             return now
         if words.endswith("ago"):
-            return now - timedelta(microseconds=duration_ns("", words.removesuffix("ago").strip()) // 1000)
+            # With its case, because M is not a minute.
+            length = text.strip()[: -len("ago")].strip()
+            return now - timedelta(microseconds=duration_ns("", length) // 1000)
         parts = _TIME.fullmatch(words)
         if parts and (parts["date"] or parts["clock"]):
             return _assemble(parts["date"] or "today", parts["clock"] or "00:00", parts["offset"] or "Z", now)
