@@ -95,16 +95,12 @@ def test_past_orders_are_a_table_or_lines_of_json(command):
     pages = {b"": ReportPage(reports=[fill("quote-1", post_only=True, time_in_force=pb.TIME_IN_FORCE_DAY)])}
     _, out, _, query = command("orders --id 007 --symbol ACME", pages)
     assert (query.client_id, query.symbol) == ("007", "ACME")
-    assert out.splitlines() == [
-        (
-            "entry_time                  account  order_id  client_id  symbol  side  order_qty  price  cum_qty  avg_px  "
-            "status  attributes"
-        ),
-        (
-            "2026-12-22 14:03:00.000000        7         3  quote-1    ACME    buy           5               5   10.10  "
-            "filled  day, post only"
-        ),
-    ]
+    assert out == (
+        "entry_time                  account  order_id  client_id  symbol  side  order_qty  price  cum_qty  "
+        "avg_px  status  attributes\n"
+        "2026-12-22 14:03:00.000000        7         3  quote-1    ACME    buy           5               5  "
+        " 10.10  filled  day, post only\n"
+    )
     assert json.loads(command("orders --past --json", pages)[1])["avg_px"] == "10.10"
 
 

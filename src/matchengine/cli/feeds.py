@@ -45,7 +45,7 @@ from matchengine.cli.show import (
 )
 from matchengine.cli.times import OptionalTime
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import ReportArguments, duration_ns
+from matchengine.venue.client.arguments import duration_ns
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
@@ -180,7 +180,7 @@ def trades(
     if origin and not candles:
         raise ValueError("--origin is the beginning of a candle; add --candles")
     interval = duration_ns("--candles", candles) if candles else None
-    page = paging(from_, to, last)
+    bounds = paging(from_, to, last)
     columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_CELLS, TRADE_CELLS)
     print_rows = row_printer(*columns, json=json, csv=csv)
 
@@ -188,10 +188,10 @@ def trades(
         async with ExchangeReader(addresses, tls=tls, cluster=identity(cluster)) as reader:
             what = f"older trades of {symbol}"
             if interval is not None:
-                with_candles = reader.pages(reader.candles, symbol, interval, origin=origin, **page)
+                with_candles = reader.pages(reader.candles, symbol, interval, origin=origin, **bounds)
                 return await print_pages(with_candles, lambda each: print_rows(list(each.candles)), what)
             if is_past:
-                with_trades = reader.pages(reader.past_trades, symbol, **page)
+                with_trades = reader.pages(reader.past_trades, symbol, **bounds)
                 return await print_pages(with_trades, lambda each: print_rows(list(each.trades)), what)
             await _follow_trades(reader, symbol, after, json=json)
             return Exit.OK
@@ -248,15 +248,20 @@ def orders(
         raise ValueError("--once prints all open orders of an account; leave it out to select among past orders")
     if csv and not (is_past or once):
         raise ValueError("--csv is for a list that ends; add --once or --past")
-    query = ReportArguments(
-        symbol=symbol, cl_ord_id=id_, order_id=order_id, all_accounts=all_accounts, **paging(from_, to, last)
-    )
+    bounds = paging(from_, to, last)
     print_rows = row_printer(ORDER_TABLE, REPORT_CSV, json=json, csv=csv)
 
     async def read() -> Exit:
         async with ExchangeReader(addresses, tls=tls, account=account) as reader:
             if is_past:
-                pages = reader.pages(reader.past_orders, **query)
+                pages = reader.pages(
+                    reader.past_orders,
+                    symbol=symbol,
+                    cl_ord_id=id_,
+                    order_id=order_id,
+                    all_accounts=all_accounts,
+                    **bounds,
+                )
                 return await print_pages(pages, lambda page: print_rows(list(page.reports)), "older orders")
             if csv:
                 print_rows([report_of(order) for order in await reader.open_orders()])

@@ -31,7 +31,7 @@ from matchengine.errors import RefusedError
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import PageArguments, ReportArguments
+from matchengine.venue.client.arguments import PageArguments
 from matchengine.venue.client.columns import Column
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
@@ -105,14 +105,7 @@ def executions(
     is_selected = any((since, to, symbol, id_, order_id, last, all_accounts))
     if is_selected and first > 1:
         raise ValueError(f"--from {first} is a sequence, which goes without other conditions; give a time instead")
-    query = ReportArguments(
-        symbol=symbol,
-        cl_ord_id=id_,
-        order_id=order_id,
-        all_accounts=all_accounts,
-        executions=not all_,
-        **paging(since, to, last),
-    )
+    bounds = paging(since, to, last)
     require_one_format(json=json, csv=csv)
     print_reports = CsvRows(REPORT_CSV) if csv else lambda reports: _print_lines(reports, has_accounts=all_accounts)
 
@@ -126,7 +119,16 @@ def executions(
         async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
             # Nodes without a journal lack most of the columns.
             if is_selected or (csv and first == 1):
-                return await print_pages(reader.pages(reader.past_reports, **query), print_page, "older reports")
+                pages = reader.pages(
+                    reader.past_reports,
+                    executions=not all_,
+                    symbol=symbol,
+                    cl_ord_id=id_,
+                    order_id=order_id,
+                    all_accounts=all_accounts,
+                    **bounds,
+                )
+                return await print_pages(pages, print_page, "older reports")
             return await _print_by_sequence(reader, first, print_page, all_reports=all_)
 
     return run(read())

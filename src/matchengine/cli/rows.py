@@ -7,11 +7,14 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from matchengine.cli.show import attributes, moment, status_words
-from matchengine.util.printable import printable
+from matchengine.util.printable import json_line, printable
 from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+
+#: How the values of some kinds are written.
+_Formats: TypeAlias = Mapping[Kind, Callable[[Any], str]]
 
 #: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
 #: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
@@ -61,7 +64,7 @@ class CsvRows:
 
     def __call__(self, rows: Sequence[Any]) -> None:
         """Print the next rows."""
-        formats = {Kind.TIME: _iso_time, Kind.TEXT: spreadsheet_text, Kind.FLAG: lambda flag: str(flag).lower()}
+        formats: _Formats = {Kind.TIME: _iso_time, Kind.TEXT: spreadsheet_text, Kind.FLAG: json_line}
         cells = [_cells(column, rows, formats) for column in self._columns]
         csv.writer(sys.stdout, lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
         self._header = []
@@ -96,7 +99,7 @@ def spreadsheet_text(text: str) -> str:
     return text if _PLAIN.fullmatch(text) and not _VALUE.fullmatch(text) else f"'{text}"
 
 
-def _cells(column: Column, rows: Sequence[Any], formats: Mapping[Kind, Callable[[Any], str]]) -> list[str]:
+def _cells(column: Column, rows: Sequence[Any], formats: _Formats) -> list[str]:
     text = formats.get(column.kind, str)
     return ["" if value is None else text(value) for value in column.values(rows)]
 
