@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import grpc
 
 from matchengine.errors import GapError, RefusedError
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, Time, duration_ns, time_ns
@@ -23,7 +24,7 @@ T = TypeVar("T")
 
 MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
-_ATTEMPT_S: Final = 5.0
+_QUERY_S: Final = 5.0
 _SECOND_NS: Final = 1_000_000_000
 #: The ``complete_since`` of a node without a journal.
 NEVER: Final = 2**63
@@ -97,7 +98,7 @@ class JournalQueries:
     async def statuses(self) -> dict[str, pb.JournalStatus]:
         """The status of each node that answers and has a journal."""
         answers: dict[str, pb.JournalStatus | None] = await self._reads.read_each(
-            lambda stub: _unless_older(stub.Status(pb.JournalStatusRequest(), timeout=_ATTEMPT_S)), JournalStub
+            lambda stub: _unless_older(stub.Status(pb.JournalStatusRequest(), timeout=ATTEMPT_S)), JournalStub
         )
         if found := {address: status for address, status in answers.items() if status is not None}:
             return found
@@ -108,7 +109,7 @@ class JournalQueries:
         must_be_whole, complete_since = _names_beginning(query), 0
         while True:
             page = await self._reads.read_remembered(
-                lambda stub: _unless_older(getattr(stub, method)(query, timeout=_ATTEMPT_S)),
+                lambda stub: _unless_older(getattr(stub, method)(query, timeout=_QUERY_S)),
                 lambda page: NEVER if page is None else page.complete_since,
                 JournalStub,
             )
