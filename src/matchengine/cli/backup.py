@@ -2,30 +2,61 @@
 
 from __future__ import annotations
 
+import asyncio
 import shlex
+import shutil
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
-from typing import BinaryIO
+from tempfile import TemporaryDirectory
+from typing import Annotated, BinaryIO, Final
 
-from matchengine.cli.exits import Exit
+import msgspec
+from cyclopts import Parameter
+from rich.console import Console
+from rich.progress import Progress
+
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
+from matchengine.errors import RefusedError, StorageError
 from matchengine.replication.backends.native.founding import restore_backup
 from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.backup import fetch_backup
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.backup import backup_sources, fetch_backup
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.cluster_check import learn_cluster
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.keeper import Job
 from matchengine.replication.sessions import SessionMachine
-from matchengine.replication.storage.backup_file import BackupHeader, write_backup
+from matchengine.replication.storage.backup_file import BackupHeader, unpack_files, with_files, write_backup
+from matchengine.replication.storage.files import TEMPORARY_SUFFIX, OsFileSystem
 from matchengine.util.printable import printable
+from matchengine.util.shielding import shield
+from matchengine.v1.journal_pb2 import JournalStatus
+from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.exchange_machine import ExchangeStateMachine
+from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal_keeper import DIRECTORY, Owner
+from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
+from matchengine.venue.journal_status import completeness, missing_entries, status_message
 
-_HASH_DIGITS = 8
+_HASH_DIGITS: Final = 8
+#: Rounds over all nodes that bring nothing of the journal, and the pause behind each.
+_FRUITLESS_ROUNDS: Final = 3
+_PAUSE_S: Final = 1.0
 
 
-def backup(file: Path, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:
+def backup(
+    file: Path,
+    /,
+    *,
+    journal: Annotated[bool, Parameter(negative="")] = False,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+) -> int:
     """Save the state of a running cluster to a file.
 
     The backup has everything that was executed before the command began.  It comes from a follower, if one can make it,
@@ -37,16 +68,36 @@ def backup(file: Path, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls 
     ----------
     file
         The new file.  It has the ids of open sessions, so only its owner can read it.
+    journal
+        Also save the journal up to the same entry: all past orders, executions and trades.  For a while that takes
+        twice its size beside the file.  Exit code 4: the file is written, but no node that answers has some entries.
 
     """
-    known = parse_addresses(addresses)
-    header = write_backup(file, lambda unfinished: run(_fetch(known, tls, unfinished)))
+    known, cluster = parse_addresses(addresses), ClusterIdentity()
+    kept: JournalStatus | None = None
+
+    def fetch_state(unfinished: BinaryIO) -> None:
+        run(_fetch_state(known, Channels(tls, cluster=cluster), unfinished))
+
+    def fetch_both(unfinished: BinaryIO) -> None:
+        nonlocal kept
+        with TemporaryDirectory(TEMPORARY_SUFFIX, f"{file.name}.", file.parent) as folder:
+            state, directory = Path(folder, "state"), Path(folder, DIRECTORY)
+            index = write_backup(state, fetch_state).index
+            kept = run(_fetch_journal(known, Channels(tls, UNREAD_BYTES, cluster=cluster), directory, index))
+            unfinished.writelines(with_files(state, sorted(directory.iterdir())))
+
+    header = write_backup(file, fetch_both if journal else fetch_state)
     print(printable(f"{file}: {file.stat().st_size:,} bytes from {header.node}, {_state(header)}"))
+    if kept is not None:
+        print(f"its journal is {completeness(kept)}")
+        if kept.missing:
+            complain(f"no node that answers has {missing_entries(kept)}")
+            return Exit.DEGRADED
     return Exit.OK
 
 
-async def _fetch(addresses: tuple[str, ...], tls: str, file: BinaryIO) -> None:
-    channels = Channels(tls)
+async def _fetch_state(addresses: tuple[str, ...], channels: Channels, file: BinaryIO) -> None:
     try:
         with waiting(addresses, channels.cluster):
             await learn_cluster(addresses, channels)
@@ -55,12 +106,48 @@ async def _fetch(addresses: tuple[str, ...], tls: str, file: BinaryIO) -> None:
         await channels.close()
 
 
+async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directory: Path, index: int) -> JournalStatus:
+    """Make a journal in which all entries up to ``index`` are missing, and repair it as a node would."""
+    journal = Journal.open(OsFileSystem(), directory)
+    journal.stand_at(index, time.time_ns())
+
+    async def write(job: Job) -> None:
+        await shield(asyncio.to_thread(job))
+        show(index - sum(gap.until - gap.after for gap in journal.view.missing), index)
+
+    fruitless, failures = 0, {}
+    try:
+        with _progress("copying the journal") as show:
+            while (missing := journal.view.missing) and fruitless < _FRUITLESS_ROUNDS:
+                await asyncio.sleep(_PAUSE_S if fruitless else 0)
+                sources = await backup_sources(Admin(channels), addresses)
+                stubs = {address: JournalStub(channels.get(address)) for address in sources}
+                failures = await JournalRepair(journal, write).copy_from(stubs, index)
+                fruitless = fruitless + 1 if journal.view.missing == missing else 0
+    finally:
+        await channels.close()
+    if failures and not journal.view.segments:
+        reasons = "; ".join(f"{address}: {reason}" for address, reason in failures.items())
+        raise RefusedError(f"no node gives its journal: {reasons}")
+    return status_message(journal, index)
+
+
+@contextmanager
+def _progress(text: str) -> Iterator[Callable[[int, int], None]]:
+    """A function that shows how much is done of how much, if stderr is a terminal."""
+    console = Console(stderr=True)
+    with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
+        task = bar.add_task(text, total=None)
+        yield lambda done, total: bar.update(task, completed=done, total=total)
+
+
 def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # noqa: A002 - the option's name
     """Make the first node of a new cluster out of a backup.
 
     Start it with `matchengine node` and the same options, and add the others with `matchengine member add`.  Orders,
-    order ids and sequences go on from the backup; client sessions are closed.  The new cluster has an
-    identity of its own, so clients and gateways of the old one get an error, and have to be started again.
+    order ids and sequences go on from the backup; client sessions are closed.  Past orders and trades come
+    back if the backup was made with `--journal`.  The new cluster has an identity of its own, so clients and gateways
+    of the old one get an error, and have to be started again.
 
     Example: `matchengine restore exchange.backup --id nodeD --address 127.0.0.1:50054 --data-dir data/nodeD`
 
@@ -78,8 +165,27 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
     """
     # Nothing listens there yet.  The node will ask for a certificate, if its address needs one.
     config = NodeConfig(id, address, data_dir, insecure=True)
-    done = restore_backup(file, config, SessionMachine(ExchangeStateMachine()))
+    exchange = ExchangeStateMachine(is_recorded=True)
+    machine, directory = SessionMachine(exchange), data_dir / DIRECTORY
+    kept = JournalStatus()
+
+    def add_journal(header: BackupHeader) -> None:
+        if directory.exists():  # from an attempt that has failed
+            shutil.rmtree(directory)
+        if header.state_bytes is not msgspec.UNSET:
+            with _progress("restoring the journal") as show:
+                unpack_files(file, directory, show)
+        journal = Journal.open(OsFileSystem(), directory, on_damage=complain)
+        Owner(id, machine.cluster_id).save(OsFileSystem(), directory)
+        journal.stand_at(header.index, exchange.engine.time)
+        kept.CopyFrom(status_message(journal, header.index))
+
+    try:
+        done = restore_backup(file, config, machine, add_journal)
+    except OSError as error:
+        raise StorageError(f"{data_dir}: {error}; correct that, and restore again") from error
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
+    print(f"its journal is {completeness(kept)}")
     print(f"the new cluster has the identity {done.cluster_id}")
     command = shlex.join(["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)])
     print(printable(f"start it with: {command}"))

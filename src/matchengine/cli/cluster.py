@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+from collections.abc import Mapping
 from textwrap import fill
-from typing import Annotated, Final, NoReturn
+from typing import Annotated, Final, NoReturn, TypeAlias
 
+import grpc
 from cyclopts import App, Parameter
 from rich.table import Table
 
@@ -19,6 +22,7 @@ from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster
 from matchengine.replication.client.server_role import MemberRole
@@ -27,6 +31,12 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
+from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.journal_status import lack_of_room, missing_entries, summary
+
+#: By the addresses of the nodes that have one.
+Journals: TypeAlias = Mapping[str, JournalStatus]
 
 _TIMEOUT_S: Final = 10.0
 _REFRESH_S: Final = 2.0
@@ -55,7 +65,9 @@ def status(
 
     `lag` is the number of entries that the leader has committed and the node has not applied, `heard` the time since
     its last contact with a leader.  State hashes are compared at an index that all nodes have applied; `-` means
-    unknown. Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
+    unknown.  Below the table, each node says from when on its journal is complete.
+
+    Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
     answers.  4: a voter does not answer, or its clock is wrong.
 
     Parameters
@@ -68,21 +80,22 @@ def status(
     known = parse_addresses(addresses)
     if watch:
         run(_watch(known, tls, json))
-    found = run(_probe(known, tls))
-    _show(found, json)
+    found, journals = run(_probe(known, tls))
+    _show(found, journals, json)
     return _verdict(found)
 
 
-def _show(found: ClusterStatus, json: bool) -> None:
+def _show(found: ClusterStatus, journals: Journals, json: bool) -> None:
     if json:
         for node in found.nodes:
-            print(json_line(compat.with_old_status_keys(node)), flush=True)
+            journal = _journal_keys(journals[node.address]) if node.address in journals else None
+            print(json_line({**compat.with_old_status_keys(node), "journal": journal}), flush=True)
         return
     console().print(_table(found))
     for line in (
         _quorum_line(found),
         _levels_line(found),
-        *map(printable, _identity_lines(found) + troubles_of(found)),
+        *map(printable, _identity_lines(found) + _journal_lines(found, journals) + troubles_of(found)),
     ):
         print(line, flush=True)
 
@@ -94,8 +107,9 @@ async def _watch(addresses: tuple[str, ...], tls: str, json: bool) -> NoReturn:
         while True:
             found = await probe_cluster(Admin(channels), addresses, 0, with_hashes=False)
             committed, now = found.leader.commit_index if found.leader else 0, clock()
+            journals = await _journals(found, channels)
             console().clear()  # does nothing unless it is a terminal
-            _show(found, json)
+            _show(found, journals, json)
             if known and committed and not json:
                 print(f"{(committed - known) / (now - at):,.1f} entries/s", flush=True)
             known, at = committed, now
@@ -175,7 +189,7 @@ def _identity_lines(found: ClusterStatus) -> list[str]:
     return own + [f"{node.address} answers for {cluster_name(node.cluster_id or '')}" for node in found.strangers]
 
 
-async def _probe(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
+async def _probe(addresses: tuple[str, ...], tls: str) -> tuple[ClusterStatus, Journals]:
     channels = Channels(tls)
     try:
         admin = Admin(channels)
@@ -189,7 +203,7 @@ async def _probe(addresses: tuple[str, ...], tls: str) -> ClusterStatus:
             silent = (node.address for node in found.nodes if node.role is MemberRole.NO_ANSWER)
             for reason in filter(None, await asyncio.gather(*map(channels.explain_silence, silent))):
                 complain(reason)
-        return found
+        return found, await _journals(found, channels)
     finally:
         await channels.close()
 
@@ -262,6 +276,36 @@ def _age(milliseconds: float | None) -> str:
     if milliseconds is None:
         return "never"
     return f"{milliseconds:.0f} ms" if milliseconds < _LONG_MS else f"{milliseconds / 1000:.0f} s"
+
+
+# --- journals ------------------------------------------------------------------------------
+
+
+async def _journals(found: ClusterStatus, channels: Channels) -> Journals:
+    journals: dict[str, JournalStatus] = {}
+
+    async def ask(address: str) -> None:
+        with contextlib.suppress(grpc.aio.AioRpcError):  # an older version, or not an exchange
+            stub = JournalStub(channels.get(address))
+            journals[address] = await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)
+
+    await asyncio.gather(*(ask(node.address) for node in found.nodes if node.answers))
+    return journals
+
+
+def _journal_keys(journal: JournalStatus) -> dict[str, object]:
+    keys = {field.name: getattr(journal, field.name) for field in journal.DESCRIPTOR.fields}
+    return keys | {"missing": [{"after": each.after, "until": each.until} for each in journal.missing]}
+
+
+def _journal_lines(found: ClusterStatus, journals: Journals) -> list[str]:
+    lines = []
+    for node in found.nodes:
+        if (journal := journals.get(node.address)) is not None:
+            missing = missing_entries(journal) if journal.is_on_disk else ""
+            lacks = missing and f"its journal lacks {missing}, and copies them from a node that has them"
+            lines += [f"{node.id}: {text}" for text in (summary(journal), lacks, lack_of_room(journal)) if text]
+    return lines
 
 
 # --- member troubles -----------------------------------------------------------------------

@@ -24,6 +24,7 @@ from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 from matchengine.v1.cluster_pb2 import FeatureLevels, MemberLevels, StatusResponse, UpgradeResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
+from matchengine.v1.journal_pb2 import JournalStatus
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 
@@ -130,7 +131,7 @@ def test_without_a_leader_there_is_no_lag(capsys):
 
 
 def test_the_status_names_the_cluster(capsys):
-    cluster._show(see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", cluster_id="aa")]}), "a:1"), json=False)
+    cluster._show(see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", cluster_id="aa")]}), "a:1"), {}, json=False)
     assert capsys.readouterr().out.endswith("\ncluster aa\n")
 
 
@@ -239,10 +240,10 @@ def standing(*, silent=False):
     return found
 
 
-def shown(monkeypatch, found, *arguments):
+def shown(monkeypatch, found, *arguments, journals=None):
     async def looked(addresses, _tls):
         assert addresses == ("a:1", "b:1")
-        return found
+        return found, journals or {}
 
     monkeypatch.setattr(cluster, "_probe", looked)
     return main(["cluster", "status", "--target", "multi:///a:1,b:1", *arguments])
@@ -322,7 +323,11 @@ def test_watch_shows_the_status_again_without_hashes(monkeypatch, capsys):
         found.nodes[0] = msgspec.structs.replace(found.nodes[0], commit_index=1000 * len(looks))
         return found
 
+    async def no_journals(*_):
+        return {}
+
     monkeypatch.setattr(cluster, "probe_cluster", looked)
+    monkeypatch.setattr(cluster, "_journals", no_journals)
     monkeypatch.setattr(cluster, "_REFRESH_S", 0)
     with pytest.raises(SystemExit, match="130"):
         main(["cluster", "status", "--watch", "--addresses", "a:1"])
@@ -330,6 +335,30 @@ def test_watch_shows_the_status_again_without_hashes(monkeypatch, capsys):
     out = capsys.readouterr().out
     assert out.count("2 voters, quorum 2") == 2
     assert out.count("entries/s") == 1
+
+
+def test_each_node_says_what_its_journal_has(monkeypatch, capsys):
+    found, mib = standing(), 2**20
+    sizes = {"is_on_disk": True, "bytes": 12 * mib, "max_bytes": 4096 * mib}
+    journals = (
+        JournalStatus(**sizes, free_bytes=80_000 * mib),
+        JournalStatus(**sizes, free_bytes=5000 * mib, complete_since=1, missing=[{"after": 7, "until": 90}]),
+        JournalStatus(complete_since=86_400 * 10**9),
+    )
+    by_address = {node.address: journal for node, journal in zip(found.nodes, journals, strict=False)}
+    assert shown(monkeypatch, found, journals=by_address) == 0
+    lines = [line.split(": ", 1)[1] for line in capsys.readouterr().out.splitlines() if "journal" in line]
+    assert lines == [
+        "journal complete, 12 of 4,096 MiB; 80,000 MiB free",
+        "journal complete since 1970-01-01T00:00:01Z, 12 of 4,096 MiB; 5,000 MiB free",
+        "its journal lacks entries 8 to 90, and copies them from a node that has them",
+        "the disk has 5,000 MiB free, and journal and log may need 5,992 more; make room, or lower --journal-size",
+        "journal off; memory is complete since 1970-01-02T00:00:00Z",
+    ]
+    shown(monkeypatch, found, "--json", journals=by_address)
+    whole, lacking, _, without = (msgspec.json.decode(line)["journal"] for line in capsys.readouterr().out.splitlines())
+    assert (whole["complete_since"], whole["bytes"], without) == (0, 12 * mib, None)
+    assert lacking["missing"] == [{"after": 7, "until": 90}]
 
 
 def test_json_has_numbers_for_everything(monkeypatch, capsys):

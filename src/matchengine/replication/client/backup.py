@@ -21,7 +21,7 @@ async def fetch_backup(admin: Admin, addresses: Sequence[str], file: BinaryIO) -
 
     It comes from a follower if one can make it, because a node executes nothing while it copies its state.
     """
-    first, others = await _begin(admin, await _sources(admin, addresses))
+    first, others = await _begin(admin, await backup_sources(admin, addresses))
     file.write(first)
     async for part in others:
         file.write(part)
@@ -47,7 +47,7 @@ async def _parts(admin: Admin, source: str) -> AsyncIterator[bytes]:
         raise MatchEngineError(f"{source} has sent nothing for {_PART_S:.0f} s") from None
 
 
-async def _sources(admin: Admin, addresses: Sequence[str]) -> list[str]:
+async def backup_sources(admin: Admin, addresses: Sequence[str]) -> list[str]:
     """The nodes that answer: followers first, and of those the one that has applied the most."""
     members = list(await known_members(admin, addresses)) or addresses
     found = await asyncio.gather(*map(admin.try_status, members))

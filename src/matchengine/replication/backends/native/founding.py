@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -72,12 +72,18 @@ class RestoredBackup(msgspec.Struct, frozen=True):
     cluster_id: str
 
 
-def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> RestoredBackup:
+def restore_backup(
+    path: Path,
+    config: NodeConfig,
+    machine: SessionMachine,
+    add_files: Callable[[BackupHeader], object] = lambda _: None,
+) -> RestoredBackup:
     """Write the state in the backup ``path`` into the directory of a new node, which is then the only voter.
 
     ``machine`` must be new; afterwards it has the state.  Nothing is written before the whole file was checked and the
     hash of the state compared.  Raises ValueError for a file or an id that cannot be used, NewerVersionError for the
-    state of a newer version, and DataDirError for a directory that a node has used.
+    state of a newer version, and DataDirError for a directory that a node has used.  ``add_files`` is called while the
+    directory is locked, and before the state is in it.
     """
     header = read_header(path)
     if config.id in header.members:
@@ -92,6 +98,8 @@ def restore_backup(path: Path, config: NodeConfig, machine: SessionMachine) -> R
     storage = open_storage(Path(config.data_dir), config.id)
     try:
         _require_new(storage, config)
+        storage.data_dir.keep_cluster_id(machine.cluster_id)
+        add_files(header)
         members = Configuration((Server(config.id, config.address),))
         meta = SnapshotMeta(header.index, header.term, members, _CONFIGURATION_INDEX)
         write_snapshot(storage.snapshots, meta, machine.snapshot())

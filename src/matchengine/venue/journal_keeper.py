@@ -1,0 +1,246 @@
+"""The journal in the life of a node: its directory, its writes, and what a snapshot and a restore mean for it.
+
+Rules of this file.  The journal is never ahead of the state: a restore discards what the log will bring again.  A
+directory that tells another history than the state stops the node, and stays as it is.  A failed write is final.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from threading import Lock
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from matchengine.errors import DataDirError
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.contracts.keeper import Job, Keeper
+from matchengine.replication.raft.types import Index
+from matchengine.replication.storage.files import (
+    FileSystem,
+    Fuse,
+    OsFileSystem,
+    open_directory,
+    read_file,
+    replace_file,
+)
+from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.retention import Retention
+
+logger = logging.getLogger(__name__)
+
+#: In the data directory.
+DIRECTORY: Final = "journal"
+_OWNER: Final = "owner.json"
+_OWNER_BYTES: Final = 64 * 1024
+#: More than a node keeps snapshots.
+_MARKS: Final = 8
+#: How long a node that stops waits for a disk that hangs.
+_CLOSE_S: Final = 10.0
+_MOVE_AWAY: Final = "move the directory away, and the node copies the journal from the other nodes"
+
+
+class _Mark(msgspec.Struct, frozen=True):
+    """The exchange at a snapshot of this node.  A recovery has executed the entries behind ``committed`` by force."""
+
+    entry: Index
+    committed: Index
+    time: int
+    totals: tuple[int, int, int]
+
+
+class Owner(msgspec.Struct, frozen=True):
+    """``owner.json``.  ``first_entry`` is the index behind which the node began to record, once it has."""
+
+    node_id: str
+    cluster_id: str = ""
+    first_entry: Index | None = None
+    marks: tuple[_Mark, ...] = ()
+
+    def save(self, fs: FileSystem, directory: Path) -> None:
+        """Write the file, durably."""
+        replace_file(fs, directory / _OWNER, msgspec.json.encode(self) + b"\n")
+
+
+class JournalKeeper(Keeper):
+    """Keeps the journal of ``engine``, with ``memory_bytes`` of it in memory.
+
+    With a ``retention``, :meth:`open` puts a journal on ``fs`` in the place of ``journal``.
+    """
+
+    def __init__(
+        self,
+        engine: MatchingEngine,
+        memory_bytes: int,
+        retention: Retention | None = None,
+        fs: FileSystem | None = None,
+    ) -> None:
+        self.journal = Journal(memory_bytes)
+        self.retention = retention
+        #: None while the journal is in memory only.
+        self.directory: Path | None = None
+        self.owner = Owner("")
+        self._engine = engine
+        self._memory_bytes = memory_bytes
+        self._fs = fs or OsFileSystem()
+        self._cluster_id: Callable[[], str] = str
+        self._fuse = Fuse()
+        self._writing = Lock()
+        #: The exchange's time, for other threads.  The retention counts from it, so no wrong clock deletes anything.
+        self._time = 0
+        self._has_resumed = self._is_write_asked = self._is_closed = False
+
+    @property
+    def is_overfull(self) -> bool:
+        """See :class:`Keeper`."""
+        return self.journal.is_overfull
+
+    def open(self, data_dir: Path, node_id: str, cluster_id: Callable[[], str]) -> None:
+        """See :class:`Keeper`."""
+        if self.retention is None:
+            return
+        directory = data_dir / DIRECTORY
+        with self._fuse.guard(f"opening {directory}"):
+            open_directory(self._fs, directory)
+            self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()))
+            self.journal = Journal.open(
+                self._fs, directory, retention=self.retention, memory_bytes=self._memory_bytes, on_damage=_log_damage
+            )
+        self.directory, self._cluster_id = directory, cluster_id
+
+    def resume(self, index: Index) -> Job | None:
+        """See :class:`Keeper`."""
+        self._time = self._engine.time
+        if self.directory is None:
+            self.journal.stand_at(index, self._time)
+            return None
+        self._guarded(partial(self._stand_at, self._mark(index, index)))
+        self._has_resumed = True
+        return partial(self.write, self._checkpoint(index))
+
+    def passed(self, index: Index) -> Job | None:
+        """See :class:`Keeper`."""
+        self.journal.reach(index)
+        if self._is_write_asked or not self.journal.unwritten_bytes:
+            return None
+        self._time, self._is_write_asked = self._engine.time, True
+        return partial(self.write, self._write_tables)
+
+    def seal(self, index: Index, committed: Index) -> Job | None:
+        """See :class:`Keeper`."""
+        if self.directory is None:
+            return None
+        self.journal.reach(index)
+        self.journal.seal()
+        self._time, mark, checkpoint = self._engine.time, self._mark(index, committed), self._checkpoint(index)
+
+        def write() -> None:
+            self._write_tables()
+            checkpoint()
+            self._save(marks=(*self.owner.marks, mark)[-_MARKS:])
+
+        return partial(self.write, write)
+
+    def close(self) -> None:
+        """See :class:`Keeper`."""
+        self._is_closed = True
+        if self._writing.acquire(timeout=_CLOSE_S):
+            self._writing.release()
+
+    def write(self, change: Job) -> None:
+        """Change the journal's files, on any thread but the node's, and apply the retention; raises StorageError."""
+
+        def write() -> None:
+            change()
+            self.journal.tidy(self._time)
+
+        self._guarded(write)
+
+    def _guarded(self, change: Job) -> None:
+        with self._writing:
+            if self._is_closed:
+                raise DataDirError(f"{self.directory}: the node has released the directory")
+            with self._fuse.guard(f"writing {self.directory}"):
+                change()
+
+    def _write_tables(self) -> None:
+        self._is_write_asked = False
+        self._save()
+        self.journal.write()
+
+    def _checkpoint(self, index: Index) -> Job:
+        """Copy the exchange if the journal wants that; returns what writes the copy."""
+        time = self._engine.time
+        if not index or not self.journal.wants_checkpoint(time):
+            return lambda: None
+        chunks: Iterator[bytes] = self._engine.snapshot()
+        return partial(self.journal.add_checkpoint, index, time, chunks)
+
+    def _mark(self, index: Index, committed: Index) -> _Mark:
+        return _Mark(index, committed, self._engine.time, self._engine.totals())
+
+    def _stand_at(self, state: _Mark) -> None:
+        journal, marks = self.journal, self.owner.marks
+        # At the start, the snapshot may be one of this node to which HashiCorp Raft has added entries without commands.
+        entries = range(state.entry if self._has_resumed else 0, state.entry + 1)
+        own = [each.entry for each in marks if each.entry in entries and _is_same(each, state)]
+        if marks and not own and marks[-1].committed < marks[-1].entry == journal.view.tables[-1].summary.until:
+            # Another survivor of a recovery leads, and may have had other entries than those that were forced here.
+            forced = marks[-1].committed
+            journal.stand_at(min(forced, state.entry), state.time)
+            marks = tuple(each for each in marks if each.entry <= forced)
+        if not self._has_resumed and any(_contradicts(each, state) for each in marks):
+            raise DataDirError(
+                f"{self.directory}: it records another history than the snapshot of entry {state.entry}; {_MOVE_AWAY}"
+            )
+        journal.stand_at(max(own, default=state.entry), state.time)
+        journal.reach(state.entry)
+        first_entry = state.entry if self.owner.first_entry is None else self.owner.first_entry
+        self._save(first_entry=first_entry, marks=tuple(each for each in marks if each.entry <= state.entry))
+
+    def _save(self, **changes: object) -> None:
+        assert self.directory is not None
+        owner = replace(self.owner, cluster_id=self._cluster_id(), **changes)
+        if owner != self.owner:
+            owner.save(self._fs, self.directory)
+            self.owner = owner
+
+
+def _is_same(mark: _Mark, state: _Mark) -> bool:
+    return (mark.time, mark.totals) == (state.time, state.totals)
+
+
+def _contradicts(mark: _Mark, state: _Mark) -> bool:
+    """Whether the two cannot be of one log, in which the exchange's time never falls."""
+    if mark.entry == state.entry:
+        return not _is_same(mark, state)
+    return mark.time > state.time if mark.entry < state.entry else mark.time < state.time
+
+
+def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
+    """The owner of the directory, which ``node`` becomes if it is empty; DataDirError if it is somebody else's."""
+    file = directory / _OWNER
+    if not fs.listdir(directory):
+        node.save(fs, directory)
+        return node
+    try:
+        found = msgspec.json.decode(read_file(fs, file, _OWNER_BYTES), type=Owner)
+    except (FileNotFoundError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        own = msgspec.json.encode({"node_id": node.node_id}).decode()
+        raise DataDirError(
+            f"{file}: it is gone or damaged; write {own} into it if the journal is this node's, or {_MOVE_AWAY}"
+        ) from error
+    # The node writes the identity into node.json first.
+    if found.cluster_id not in ("", node.cluster_id):
+        raise DataDirError(f"{directory}: the journal belongs to another cluster, {found.cluster_id}; {_MOVE_AWAY}")
+    if not found.cluster_id and found.node_id != node.node_id:
+        raise DataDirError(f"{directory}: the journal belongs to node {found.node_id!r}; {_MOVE_AWAY}")
+    return replace(found, node_id=node.node_id)
+
+
+def _log_damage(text: str) -> None:
+    logger.error("a file of the journal is damaged, and is not used any more: %(damage)s", {"damage": text})

@@ -1,0 +1,186 @@
+"""What a node does for its journal in the background, and what it tells operators and auditors about it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import shutil
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Final
+
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.types import MAX_INT64
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.ingress.request_errors import NotFoundError
+from matchengine.replication.server.errors import streaming, unary
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
+from matchengine.venue.journal.block_files import DamageError
+from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
+from matchengine.venue.journal_status import completeness, lack_of_room, missing_entries, status_message
+
+if TYPE_CHECKING:
+    from matchengine.replication.contracts.keeper import Job
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.journal.records import Gap
+    from matchengine.venue.journal_keeper import JournalKeeper
+
+logger = logging.getLogger(__name__)
+
+#: How often a node looks for missing ranges, and how long it waits at most before it asks for the same ones again.
+_POLL_S: Final = 0.5
+_MAX_PAUSE_S: Final = 30.0
+#: Between the checks of two files, and of the free space.
+_SCRUB_S: Final = 30.0
+_WARN_EVERY_S: Final = 3600.0
+
+
+class JournalUpkeep(JournalServicer):
+    """The part of the Journal service that is about the journal itself; see ``proto/matchengine/v1/journal.proto``."""
+
+    def __init__(self, node: RaftNode, keeper: JournalKeeper) -> None:
+        self._node = node
+        self._keeper = keeper
+
+    @unary
+    async def Status(self, _request: pb.JournalStatusRequest) -> pb.JournalStatus:
+        return await status_of(self._node, self._keeper)
+
+    @unary
+    async def Checkpoints(self, _request: pb.CheckpointsRequest) -> pb.CheckpointsResponse:
+        return pb.CheckpointsResponse(
+            checkpoints=[
+                pb.JournalCheckpoint(index=each.entry, exchange_time=each.time, bytes=each.disk_bytes)
+                for each in self._keeper.journal.view.checkpoints
+            ]
+        )
+
+    @streaming
+    async def Checkpoint(
+        self, request: pb.CheckpointRequest, send: Callable[[pb.CheckpointResponse], Awaitable[None]]
+    ) -> None:
+        journal = self._keeper.journal
+        if any(each.entry == request.index for each in journal.view.checkpoints):
+            with contextlib.suppress(DamageError):
+                chunks = journal.read_checkpoint(request.index)
+                while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
+                    await send(pb.CheckpointResponse(data=chunk))
+                return
+        raise NotFoundError(f"index: this node keeps no checkpoint at entry {request.index}")
+
+
+async def status_of(node: RaftNode, keeper: JournalKeeper) -> pb.JournalStatus:
+    """The status, with the free space of the disk."""
+    status = _status(node, keeper)
+    if keeper.directory is not None:
+        with contextlib.suppress(OSError):  # a disk that cannot say has no room
+            status.free_bytes = (await asyncio.to_thread(shutil.disk_usage, keeper.directory)).free
+    return status
+
+
+def _status(node: RaftNode, keeper: JournalKeeper) -> pb.JournalStatus:
+    status, retention = status_message(keeper.journal, node.applied), keeper.retention
+    if retention is not None:
+        status.is_on_disk = True
+        status.max_bytes = 0 if retention.max_bytes == MAX_INT64 else retention.max_bytes
+        status.max_age = 0 if retention.max_age_ns == MAX_INT64 else retention.max_age_ns
+    return status
+
+
+def keep_up(node: RaftNode, keeper: JournalKeeper) -> None:
+    """Show the journal in the node's metrics; repair and check one on disk until the node stops."""
+    if node.config.metrics:
+        _add_metrics(node, lambda: _status(node, keeper))
+    if keeper.directory is not None:
+        for work in (_repair, _watch):
+            node.run_until_stopped(_or_stop(node, work, keeper))
+
+
+def _add_metrics(node: RaftNode, status: Callable[[], pb.JournalStatus]) -> None:
+    node.add_metric("journal_bytes", "Disk space that the journal takes.", lambda: status().bytes)
+    node.add_metric("journal_limit_bytes", "The most that it may take; 0 for no limit.", lambda: status().max_bytes)
+    text = "From when on the journal lacks nothing; 0 if it has everything."
+    node.add_metric("journal_complete_since_timestamp_seconds", text, lambda: status().complete_since / 1e9)
+    text = "Entries within the retention that the journal lacks."
+    node.add_metric("journal_missing_entries", text, lambda: sum(each.until - each.after for each in status().missing))
+
+
+async def _or_stop(
+    node: RaftNode, work: Callable[[RaftNode, JournalKeeper], Awaitable[None]], keeper: JournalKeeper
+) -> None:
+    try:
+        await work(node, keeper)
+    except Exception as error:  # noqa: BLE001 - as for a failed write of the log
+        node.group.backend.stop(error)
+
+
+# --- repair --------------------------------------------------------------------------------
+
+
+async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
+    clock = asyncio.get_running_loop().time
+    tried: Sequence[Gap] = ()
+    pause_s = next_s = 0.0
+    told = ""
+    while True:
+        await asyncio.sleep(_POLL_S)
+        missing = keeper.journal.view.missing
+        if not missing or (missing == tried and clock() < next_s):
+            continue
+        pause_s = min(2 * pause_s, _MAX_PAUSE_S) if missing == tried else _POLL_S
+        reasons = await _copy_from_members(node, keeper)
+        tried, next_s, status = missing, clock() + pause_s, _status(node, keeper)
+        if not status.missing:
+            logger.info("the journal is %(completeness)s", {"completeness": completeness(status)})
+            tried, told = (), ""
+        elif keeper.journal.view.missing == missing and told != (entries := missing_entries(status)):
+            text = "the journal lacks %(entries)s, and keeps asking the other nodes: %(reasons)s"
+            logger.warning(text, {"entries": entries, "reasons": "; ".join(reasons) or "none of them has these"})
+            told = entries
+
+
+async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]:
+    """Ask each other member once; returns why some could not be asked."""
+
+    async def write(job: Job) -> None:
+        await asyncio.to_thread(keeper.write, job)
+
+    try:
+        await node.read_index()  # so that the members are the present ones
+        others = [each for each in (await node.status()).configuration.servers if each.id != node.config.id]
+    except MatchEngineError as error:
+        return [str(error)]
+    channels = Channels(node.config.tls, UNREAD_BYTES, cluster=ClusterIdentity(node.cluster_id))
+    try:
+        stubs, absent = {}, {}
+        # The leader last: its clients would notice the work.
+        for server in sorted(others, key=lambda each: each.id == node.leader_id):
+            # Below library level 4, only the id tells a member from a stranger at its address.
+            found = await Admin(channels).try_status(server.address)
+            if found is not None and (found.id, found.cluster_id) == (server.id, node.cluster_id):
+                stubs[server.id] = JournalStub(channels.get(server.address))
+            else:
+                absent[server.id] = "it does not answer"
+        repair = JournalRepair(keeper.journal, write)
+        failures = absent | await repair.copy_from(stubs, None if absent else keeper.owner.first_entry)
+    finally:
+        await channels.close()
+    return [f"{name}: {reason}" for name, reason in failures.items()]
+
+
+# --- checks --------------------------------------------------------------------------------
+
+
+async def _watch(node: RaftNode, keeper: JournalKeeper) -> None:
+    clock = asyncio.get_running_loop().time
+    warned_s = None
+    while True:
+        warning = lack_of_room(await status_of(node, keeper))
+        if warning and (warned_s is None or clock() - warned_s >= _WARN_EVERY_S):
+            logger.warning("%(directory)s: %(warning)s", {"directory": keeper.directory, "warning": warning})
+            warned_s = clock()
+        await asyncio.sleep(_SCRUB_S)
+        with contextlib.suppress(OSError):  # not about the file, which has its turn again
+            await asyncio.to_thread(keeper.journal.scrub)
