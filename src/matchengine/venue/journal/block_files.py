@@ -1,16 +1,17 @@
 """The one format of the journal's files: numbered blocks, each with a checksum.
 
-    file  = block* | entry* | "MEJOURNL" | u32 version | u32 number of blocks
+    file  = block* | entry* | u32 identity | u32 number of blocks | u32 version | "MEJOURNL"
     entry = u64 offset | u32 size | u32 CRC-32C
 
 Rules of this file.  A file is written once, under a temporary name.  A checksum covers the block, its number, the
-number of blocks, the file's name and the identity of the cluster, so no block is taken for another one.
+number of blocks, the file's name and the identity of the journal, so no block is taken for another one.
 """
 
 from __future__ import annotations
 
 import errno
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from struct import Struct
@@ -30,10 +31,12 @@ from matchengine.replication.storage.files import (
 
 VERSION: Final = 1
 _MAGIC: Final = b"MEJOURNL"
-_TRAILER: Final = Struct("<8sII")
+_TRAILER: Final = Struct("<III8s")
 _ENTRY: Final = Struct("<QII")
-#: number, number of blocks
-_PLACE: Final = Struct("<II")
+#: identity, number, number of blocks
+_PLACE: Final = Struct("<III")
+#: So many files are asked for the identity.
+_WITNESSES: Final = 9
 #: Blocks are written together up to this size.
 _WRITE_BYTES: Final = 4 * 2**20
 #: Errors that are about the file, unlike a lack of descriptors or of memory.
@@ -51,14 +54,15 @@ class DamageError(CorruptionError):
 class BlockFile:
     """A file that is open for reading; ValueError for bytes that were not written so."""
 
-    def __init__(self, fs: FileSystem, handle: int, salt: bytes) -> None:
-        self._fs, self._handle, self._salt = fs, handle, salt
+    def __init__(self, fs: FileSystem, handle: int, name: str) -> None:
+        self._fs, self._handle, self._name = fs, handle, name.encode()
         self.size = fs.size(handle)
-        magic, version, count = _TRAILER.unpack(self._read(self.size - _TRAILER.size, _TRAILER.size))
+        identity, count, version, magic = _TRAILER.unpack(self._read(self.size - _TRAILER.size, _TRAILER.size))
         if magic != _MAGIC:
             raise ValueError("it does not end as a file of the journal")
         if version != VERSION:
             raise ValueError(f"it has the format version {version}, and this program reads {VERSION}")
+        self.identity: int = identity
         self.count: int = count
 
     def block(self, number: int) -> bytes:
@@ -77,8 +81,8 @@ class BlockFile:
         data, found = self._read(start, entries[-1][0] + entries[-1][1] - start), []
         for number, (offset, size, checksum) in enumerate(entries, first):
             found.append(data[offset - start : offset - start + size])
-            if extend(extend(0, found[-1]), self._salt + _PLACE.pack(number, self.count)) != checksum:
-                raise ValueError(f"block {number} does not match its checksum, or is of another cluster")
+            if extend(extend(0, found[-1]), self._name + _PLACE.pack(self.identity, number, self.count)) != checksum:
+                raise ValueError(f"block {number} does not match its checksum")
         return found
 
     def _read(self, offset: int, size: int) -> bytes:
@@ -91,17 +95,31 @@ class BlockFile:
 
 
 class Directory:
-    """The files of a journal at ``path``, in the cluster with this ``identity``."""
+    """The files of a journal at ``path``.
 
-    def __init__(self, fs: FileSystem, path: Path, identity: bytes) -> None:
-        self.fs, self.path, self._identity = fs, path, identity
+    They have one identity, so that a file of another journal is noticed.  It is the checksum of the first block that
+    was ever written, which has an exchange time.
+    """
+
+    def __init__(self, fs: FileSystem, path: Path) -> None:
+        self.fs, self.path = fs, path
+        self._identity: int | None = None
+
+    def recognize(self, names: Sequence[str]) -> None:
+        """Take the identity that most of these files have."""
+        found = Counter[int]()
+        for name in names[:: len(names) // _WITNESSES + 1]:
+            with suppress(DamageError), self.open(name) as file:
+                file.block(0)
+                found[file.identity] += 1
+        self._identity = max(found, key=found.__getitem__, default=None)
 
     def write(self, name: str, blocks: Iterable[bytes]) -> int:
         """Write a file, durably, and return its size; raises OSError."""
         fs, temporary = self.fs, temporary_path(self.path / name)
         handle, size = fs.create(temporary), 0
         try:
-            for piece in _pieces(blocks, self._identity + name.encode()):
+            for piece in self._pieces(blocks, name.encode()):
                 write_all(fs, handle, piece, size)
                 size += len(piece)
             fs.fsync(handle)
@@ -121,7 +139,10 @@ class Directory:
         path = self.path / name
         try:
             with reading(self.fs, path) as handle:
-                yield BlockFile(self.fs, handle, self._identity + name.encode())
+                file = BlockFile(self.fs, handle, name)
+                if self._identity not in (None, file.identity):
+                    raise ValueError("it is a file of another journal")
+                yield file
         except ValueError as error:
             raise DamageError(f"{path}: {error}", name) from error
         except OSError as error:
@@ -139,16 +160,18 @@ class Directory:
         if is_changed:
             self.fs.fsync_dir(self.path)
 
-
-def _pieces(blocks: Iterable[bytes], salt: bytes) -> Iterator[bytes]:
-    entries, waiting, offset, written = [], [], 0, 0
-    for block in blocks:
-        entries.append((offset, len(block), extend(0, block)))
-        waiting.append(block)
-        offset += len(block)
-        if offset - written >= _WRITE_BYTES:
-            yield b"".join(waiting)
-            waiting, written = [], offset
-    for number, (offset, size, checksum) in enumerate(entries):
-        waiting.append(_ENTRY.pack(offset, size, extend(checksum, salt + _PLACE.pack(number, len(entries)))))
-    yield b"".join((*waiting, _TRAILER.pack(_MAGIC, VERSION, len(entries))))
+    def _pieces(self, blocks: Iterable[bytes], name: bytes) -> Iterator[bytes]:
+        entries, waiting, offset, written = [], [], 0, 0
+        for block in blocks:
+            entries.append((offset, len(block), extend(0, block)))
+            waiting.append(block)
+            offset += len(block)
+            if offset - written >= _WRITE_BYTES:
+                yield b"".join(waiting)
+                waiting, written = [], offset
+        if self._identity is None:
+            self._identity = entries[0][2]
+        for number, (offset, size, checksum) in enumerate(entries):
+            place = _PLACE.pack(self._identity, number, len(entries))
+            waiting.append(_ENTRY.pack(offset, size, extend(checksum, name + place)))
+        yield b"".join((*waiting, _TRAILER.pack(self._identity, len(entries), VERSION, _MAGIC)))

@@ -43,7 +43,8 @@ class Catalog:
         summaries = msgspec.msgpack.encode([(member.summary, member.disk_bytes) for member in members])
         partitions = zip(*[member.fingerprints(0, PARTITIONS) for member in members], strict=True)
         blocks = [b"".join((pack(f"<{len(each)}I", *accumulate(map(len, each))), *each)) for each in partitions]
-        name = f"{members[0].summary.after:020}-{members[-1].summary.until:020}{SUFFIX}"
+        # No catalog has any of these members yet, so none has this name.
+        name = members[0].name.partition(".")[0] + SUFFIX
         return cls(directory, name, members, directory.write(name, [summaries, *blocks]))
 
     def find(self, wanted: dict[int, list[bytes]]) -> Iterator[Segment]:

@@ -53,14 +53,14 @@ def reports_after(view: View, account: int, sequence: int, max_bytes: int, *, in
         return None
     found, size, previous = list[bytes](), 0, sequence
     for records in filter(None, (loops.select(block, match) for block in _blocks(parts, REPORTS, match))):
-        each = loops.split(records)
-        first = _sequence(each[0])
+        first = _sequence(records, 0)
         if not found:
             previous = first - 1
         elif first != sequence + 1:
             break
-        found.append(records)
-        sequence, size = _sequence(each[-1]), size + len(records)
+        last, end = loops.last_before(records, max_bytes - size)
+        found.append(records[:end])
+        sequence, size = _sequence(records, last), size + end
         if size >= max_bytes:
             break
     return Step(previous, sequence, 0, 0, b"".join(found))
@@ -119,14 +119,18 @@ def sequence_at(parts: Sequence[Part], column: int, key: int, *, is_end: bool) -
     for part in reversed(parts) if is_end else parts:
         for block in part.blocks(column, match, is_reversed=is_end):
             if column == REPORTS and (reports := loops.select(block, match)):
-                return _sequence(loops.split(reports)[-1]) if is_end else _sequence(reports) - 1
+                return (
+                    _sequence(reports, loops.last_before(reports, len(reports))[0])
+                    if is_end
+                    else _sequence(reports, 0) - 1
+                )
             if column == BOOKS and (steps := loops.steps(block, match)):
                 return steps[-1].sequence if is_end else steps[0].previous
     return None
 
 
-def _sequence(report: bytes) -> int:
-    return int.from_bytes(report[SEQUENCE_AT : SEQUENCE_AT + 8], "little")
+def _sequence(reports: bytes, start: int) -> int:
+    return int.from_bytes(reports[start + SEQUENCE_AT : start + SEQUENCE_AT + 8], "little")
 
 
 def _blocks(parts: Sequence[Part], column: int, match: Match) -> Iterator[bytes]:
@@ -139,7 +143,7 @@ def _parts_behind(view: View, column: int, match: Match, *, in_memory: bool) -> 
     key, tables = match.key, view.tables
     for place in range(len(tables) - 1, -1, -1):
         if first := tables[place].columns[column].read(key, 0, 1):
-            previous = _sequence(first) - 1 if column == REPORTS else MARK.unpack_from(first)[1]
+            previous = _sequence(first, 0) - 1 if column == REPORTS else MARK.unpack_from(first)[1]
             if previous < match.first_sequence:
                 return tables[place:]
     if not view.segments:

@@ -41,7 +41,7 @@ _TABLES: Final = 8
 
 _DROPPED: Final = "dropped"
 _CHECKPOINT: Final = ".checkpoint"
-#: Of a segment that cannot be read.  Its owner may still want it: it may be of another cluster, or of a newer version.
+#: Of a segment that cannot be read.  Its owner may still want it: it may be of another journal, or of a newer version.
 _SET_ASIDE: Final = ".damaged"
 
 
@@ -80,7 +80,6 @@ class Journal:
         fs: FileSystem,
         path: Path,
         *,
-        identity: bytes = b"",
         retention: Retention | None = None,
         memory_bytes: int = MEMORY_BYTES,
         table_bytes: int = TABLE_BYTES,
@@ -88,12 +87,11 @@ class Journal:
     ) -> Journal:
         """The journal in a directory, which is created if necessary.  It stands behind its last segment.
 
-        Files that were written with another ``identity`` count as damaged.  ``on_damage`` is told of each such file, on
-        any thread.  Files of other names are left alone.
+        ``on_damage`` is told of each file that cannot be read, on any thread.  Files of other names are left alone.
         """
         journal = cls(memory_bytes)
         open_directory(fs, path)
-        journal._directory = Directory(fs, path, identity)
+        journal._directory = Directory(fs, path)
         journal._retention = retention or Retention()
         journal._table_bytes = min(table_bytes, journal._retention.step_bytes)
         journal._on_damage = on_damage or journal._on_damage
@@ -274,6 +272,7 @@ class Journal:
 
     def _load(self, directory: Directory) -> None:
         names = set(directory.fs.listdir(directory.path))
+        directory.recognize(sorted(name for name in names if name.endswith((segment.SUFFIX, _CHECKPOINT, _DROPPED))))
 
         def opened(suffix: str, opener: Callable[[Directory, str], R], known: Iterable[str] = ()) -> Iterator[R]:
             for name in sorted(names.difference(known)):
@@ -368,8 +367,7 @@ class Journal:
         for start in range(0, len(others) - catalog.MEMBERS + 1, catalog.MEMBERS):
             added = Catalog.write(self._disk, others[start : start + catalog.MEMBERS])
             with self._changing:
-                catalogs = [each for each in self.view.catalogs if each.name != added.name]
-                self.view = replace(self.view, catalogs=(*catalogs, added))
+                self.view = replace(self.view, catalogs=(*self.view.catalogs, added))
 
     def _lose(self, seen: View, error: DamageError) -> None:
         """Take a damaged file out of the view, unless it has only been merged or dropped since the reader began."""

@@ -1,4 +1,4 @@
-"""What the journal does for each record, in plain Python.  ``compiled_loops.pyx`` has equal results.
+"""What the journal does for each record, in plain Python.  ``fast_loops.pyx`` has equal results.
 
 Rules of this file.  Bytes may come from a disk or a peer: what is not whole records raises ValueError.
 
@@ -56,14 +56,18 @@ def split(records: bytes, column: int = REPORTS) -> list[bytes]:
     """Each record of a column."""
     found, at = [], 0
     while at < len(records):
-        size = MARK.size
-        if column == REPORTS:
-            size = _report_bytes(int.from_bytes(records[at + SIZE_AT : at + SIZE_AT + 2], "little"))
-        if at + size > len(records):
-            raise ValueError("the bytes are not whole records")
-        found.append(records[at : at + size])
-        at += size
+        found.append(records[at : at + _size_at(records, at, column)])
+        at += len(found[-1])
     return found
+
+
+def _size_at(records: bytes, at: int, column: int) -> int:
+    size = MARK.size
+    if column == REPORTS:
+        size = _report_bytes(int.from_bytes(records[at + SIZE_AT : at + SIZE_AT + 2], "little"))
+    if at + size > len(records):
+        raise ValueError("the bytes are not whole records")
+    return size
 
 
 def _report_bytes(size: int) -> int:
@@ -290,15 +294,18 @@ class Runs:
     def _terms(self, key: int) -> Iterator[int]:
         run, is_reports = self._runs[key], self._column == REPORTS
         yield term(ACCOUNT if is_reports else INSTRUMENT, key)
-        for record in run if is_reports else ():
-            exec_type, _, account, order_id, cl_ord_id, *_ = _REPORT.unpack_from(record)
-            is_old = key != UNNUMBERED and order_id and not 0 < self.first_order_id <= order_id
-            if is_old:
-                yield term(OLD_ORDER, 0, order_id & _MASK)
-            if is_old or exec_type in _NAMING:
-                yield term(CLIENT_ID, account, cl_ord_id)
-        if any(self._ids(record)[1] for record in run):
-            yield term(FILLS if is_reports else TRADES, key)
+        has_trades = False
+        for record in run:
+            if is_reports:
+                exec_type, _, account, order_id, cl_ord_id, *_ = _REPORT.unpack_from(record)
+                is_old = key != UNNUMBERED and order_id and not 0 < self.first_order_id <= order_id
+                if is_old:
+                    yield term(OLD_ORDER, 0, order_id & _MASK)
+                if is_old or exec_type in _NAMING:
+                    yield term(CLIENT_ID, account, cl_ord_id)
+            if not has_trades and self._ids(record)[1]:
+                has_trades = True
+                yield term(FILLS if is_reports else TRADES, key)
 
 
 # --- reading -------------------------------------------------------------------------------
@@ -331,6 +338,14 @@ def select(records: bytes, match: Match) -> bytes:
         ):
             found.append(record)
     return b"".join(found)
+
+
+def last_before(records: bytes, size: int) -> tuple[int, int]:
+    """Where the last report begins and ends that begins within the first ``size`` bytes, or the first one."""
+    start = end = 0
+    while not end or end < min(size, len(records)):
+        start, end = end, end + _size_at(records, end, REPORTS)
+    return start, end
 
 
 def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:

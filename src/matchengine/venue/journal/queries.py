@@ -340,20 +340,23 @@ def candles(
     match = _match(query, until)
     first = max(match.first_time, _token(paging)[0]) if paging.after else match.first_time
     match = replace(match, first_time=start(first), last_time=start(match.last_time + 1) - 1)
-    found, more = dict[int, dict[int, Candle]](), False
+    found, more, scanned = dict[int, dict[int, Candle]](), False, 0
     parts = _trade_parts(view, query, match)
     for part in reversed(parts) if paging.newest else parts:
-        for number in query.instruments if _overlapping([part], match) else ():
-            for candle in _candles_of(part, replace(match, key=number), interval, origin):
-                known = found.setdefault(candle.time, {})
-                if number in known:
-                    earlier, later = sorted((known[number], candle), key=lambda each: each.first_trade_id)
-                    earlier.add(later)
-                    candle = earlier  # noqa: PLW2901
-                known[number] = candle
-        if len(found) > paging.limit:
+        if not _overlapping([part], match):
+            continue
+        time = _only_interval(part, match, interval, origin)
+        for number in query.instruments:
+            if time is None:
+                _add_candles(found, _fold(part, replace(match, key=number), interval, origin))
+            else:
+                _add_candles(found, [replace(candle, time=time) for candle in _whole_candle(part, number)])
+        scanned += part.summary.size if time is None else _PART_BYTES
+        # The last one may go on in the next part.
+        limit = min(paging.limit, len(found) - 1) if scanned >= MAX_SCAN_BYTES and not paging.newest else paging.limit
+        if 0 < limit < len(found) and (not more or len(found) > paging.limit):
             # From here on, only what belongs to these candles is read.
-            times, more = sorted(found, reverse=paging.newest)[: paging.limit], True
+            times, more = sorted(found, reverse=paging.newest)[:limit], True
             found = {time: found[time] for time in times}
             if paging.newest:
                 match = replace(match, first_time=times[-1])
@@ -370,7 +373,17 @@ def _trade_parts(view: View, query: TradeQuery, match: Match) -> list[Part]:
     return view.having([loops.term(TRADES, number) for number in query.instruments], _overlapping(view.parts, match))
 
 
-def _candles_of(part: Part, match: Match, interval: int, origin: int) -> Iterable[Candle]:
+def _add_candles(found: dict[int, dict[int, Candle]], more: Iterable[Candle]) -> None:
+    for candle in more:
+        known = found.setdefault(candle.time, {}).setdefault(candle.instrument, candle)
+        if known is not candle:
+            earlier, later = sorted((known, candle), key=lambda each: each.first_trade_id)
+            earlier.add(later)
+            found[candle.time][candle.instrument] = earlier
+
+
+def _only_interval(part: Part, match: Match, interval: int, origin: int) -> int | None:
+    """When the interval begins in which a whole segment lies, if all of it matches."""
     summary = part.summary
     time = summary.min_time - (summary.min_time - origin) % interval
     if (
@@ -379,23 +392,19 @@ def _candles_of(part: Part, match: Match, interval: int, origin: int) -> Iterabl
         and summary.until <= match.last_index
         and match.first_trade_id <= summary.first_trade_id
     ):
-        return [replace(candle, time=time) for candle in _whole_candle(part, match.key)]
-    return _fold(part, match, interval, origin)
+        return time
+    return None
 
 
 def _fold(part: Part, match: Match, interval: int, origin: int) -> list[Candle]:
-    packed = b"".join([loops.trades(block, match) for block in part.blocks(BOOKS, _of_trades(match))])
+    packed = b"".join([loops.trades(block, match) for block in part.blocks(BOOKS, match)])
     return [Candle(match.key, *fields) for fields in loops.fold(packed, interval, origin)]
-
-
-def _of_trades(match: Match) -> Match:
-    return replace(match, first_trade_id=max(match.first_trade_id, 1))
 
 
 # The statistics of a day are asked for again and again.
 @lru_cache(maxsize=8192)
-def _whole_candle(segment: Segment, instrument: int) -> list[Candle]:
-    return _fold(segment, Match(key=instrument), MAX_INT64, 0)
+def _whole_candle(segment: Part, instrument: int) -> list[Candle]:
+    return _fold(segment, Match(key=instrument, first_trade_id=1), MAX_INT64, 0)
 
 
 # --- pages ---------------------------------------------------------------------------------
@@ -407,7 +416,8 @@ def _match(query: ReportQuery | TradeQuery, until: int) -> Match:
         last_index=until,
         first_time=query.from_time or -MAX_INT64,
         last_time=max(query.to_time - 1, -MAX_INT64) if query.to_time else MAX_INT64,
-        first_trade_id=min(query.first_trade_id, MAX_INT64),
+        # Parts and blocks without a trade have 0 as their last id, and are skipped for any other.
+        first_trade_id=min(query.first_trade_id or isinstance(query, TradeQuery), MAX_INT64),
     )
 
 
