@@ -37,12 +37,18 @@ def end_of(allocator, engine, allocations, before, answer, after):
     except MemoryError:  # of this call
         is_reached = True
     if found is not None:
+        found += b"".join(engine.take_full_reports())
         assert (found, engine.state_hash()) == (answer, after)
         return 13 if is_reached else 10
     if is_refused(engine.state_hash):
         assert all(map(is_refused, uses(engine)))
         return 11
     engine.check()
+    if is_refused(engine.snapshot):
+        # The books are sound, and the recorder may be behind them.
+        assert is_refused(lambda: engine.execute(PACKED, 8))
+        return 11
+    engine.restore(engine.snapshot())
     return {before: 12, after: 13}[engine.state_hash()]
 
 
@@ -68,8 +74,9 @@ def uses(engine):
 
 def main(library, name, stride):
     allocator = ctypes.PyDLL(library)
-    engine, whole = (listed(BUILDS[name]()) for _ in range(2))
+    engine, whole = (listed(BUILDS[name](is_recorded=True)) for _ in range(2))
     before, answer, after = whole.state_hash(), whole.execute(PACKED, 7), whole.state_hash()
+    answer += b"".join(whole.take_full_reports())
     allocator.install()
     ends = Counter()
     for allocations in count(0, stride):

@@ -13,13 +13,17 @@ KERNEL = "matchengine.exchange.kernel"
 
 
 class SourceOnly(PathFinder):
-    """Finds the kernel's modules as source, compiled or not."""
+    """Finds the kernel's modules as source, compiled or not, and no other module that is compiled."""
 
     @classmethod
     def find_spec(cls, fullname, path=None, target=None):
-        if not fullname.startswith(f"{KERNEL}."):
+        if not fullname.startswith("matchengine."):
             return None
         file = Path(*path) / f"{fullname.rpartition('.')[2]}.py"
+        if not fullname.startswith(f"{KERNEL}."):
+            if file.with_suffix(".pyx").exists():
+                raise ModuleNotFoundError(fullname)
+            return None
         return spec_from_file_location(fullname, file, loader=SourceFileLoader(fullname, str(file)))
 
 

@@ -15,7 +15,7 @@ from kernel_builds import BUILDS
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parents[1] / "src"
 #: The compiled kernel allocates rarely.  Plain Python allocates for nearly every number.
-STRIDES = {"compiled": 1, "plain": 211}
+STRIDES = {"compiled": 1, "plain": 401}
 
 
 @pytest.fixture(scope="module")

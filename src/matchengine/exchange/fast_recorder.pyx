@@ -6,18 +6,20 @@ Words are read in the machine's order: x86 and ARM are little-endian.
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
-from cpython.mem cimport PyMem_RawFree, PyMem_RawRealloc
+from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 from libc.stdlib cimport qsort
 from libc.string cimport memcpy, memset
 
 from matchengine.exchange.row_table cimport (
-    Row, Table, table_add, table_bytes, table_close, table_copy, table_find, table_open, table_remove, table_row,
+    Row, Table, table_add, table_bucket, table_bytes, table_close, table_copy, table_find, table_open, table_remove,
+    table_row,
 )
 
 cdef extern from *:
     ctypedef unsigned long long uint128_t "unsigned __int128"
+    void __builtin_prefetch(const void* address)
 
 cdef enum:
     # CommandType
@@ -180,7 +182,7 @@ cdef class Recorder:
         table_close(&self.attributes)
         table_close(&self.accounts)
         table_close(&self.positions)
-        PyMem_RawFree(self.scratch)
+        PyMem_Free(self.scratch)
 
     # --- a batch -----------------------------------------------------------------------------
 
@@ -202,6 +204,10 @@ cdef class Recorder:
         cdef const Command* command = NULL
         cdef char* out = self.scratch
         for place in range(count):
+            # Orders end in any order, so their rows are seldom in the processor's cache.
+            if place + 12 < count:
+                __builtin_prefetch(table_bucket(&self.orders, report[12].order_id))
+                __builtin_prefetch(table_row(&self.orders, table_bucket(&self.orders, report[6].order_id)[0]))
             if not are_notices:
                 if report.command >= self.reached:
                     self._reach(report.command, report.exec_type == REJECTED)
@@ -225,7 +231,7 @@ cdef class Recorder:
     cdef int _reserve(self, size_t size) except -1:
         if size < self.scratch_bytes:
             return 0
-        cdef void* scratch = PyMem_RawRealloc(self.scratch, size + 1)
+        cdef void* scratch = PyMem_Realloc(self.scratch, size + 1)
         if scratch == NULL:
             raise MemoryError
         self.scratch, self.scratch_bytes = <char*> scratch, size + 1

@@ -253,9 +253,11 @@ class MatchingEngine(BaseEngine):
     def _seeds(self, now: int) -> Iterator[bytes]:
         """What the books know of all open orders, as the recorder takes it in, some at a time."""
         kernel = self._kernel
+        if not kernel.open_orders():
+            return
         frozen = kernel.freeze()
         while frozen.copy_next():
-            pass
+            yield b""
         unseen = _blocks(kernel.freeze_unseen(frozen))
         for plain, others in orders_in(_blocks(frozen), unseen, len(self._table)):
             if plain:

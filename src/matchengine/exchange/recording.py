@@ -69,7 +69,7 @@ class Recording:
     def record_few(self, answer: bytes) -> None:
         """The same at once, for a short answer without notices."""
         made = self.recorder.record(answer, ANSWER_HEADER_BYTES, len(answer), False)
-        self.notices, self.full_reports, self.sequences = (), (made,), self.recorder.finish()
+        self.notices, self.full_reports, self.sequences = (), (made,) if made else (), self.recorder.finish()
         self._is_changing = False
 
     # --- open orders -------------------------------------------------------------------------

@@ -1,9 +1,9 @@
 # A hash table of rows of one width, by keys of 64 bits.
 #
-# The rows are in one array, so that a snapshot copies them at once.  The table gains one bucket with each row (linear
-# hashing), so no insertion has to move all rows.  An insertion may move the array: pointers to its rows end with it.
+# The rows are in one array, so that a snapshot copies them at once.  The table gains two buckets with each row (linear
+# hashing), so no insertion has to look at all rows.  An insertion may move the array, and so ends pointers to rows.
 
-from cpython.mem cimport PyMem_RawFree, PyMem_RawRealloc
+from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from libc.stdint cimport uint32_t, uint64_t
 from libc.string cimport memcpy, memset
 
@@ -34,8 +34,8 @@ cdef inline int table_open(Table* table, size_t width, uint64_t seed) except -1:
 
 
 cdef inline void table_close(Table* table) noexcept:
-    PyMem_RawFree(table.rows)
-    PyMem_RawFree(table.first)
+    PyMem_Free(table.rows)
+    PyMem_Free(table.first)
 
 
 cdef inline int table_copy(Table* copy, Table* table) except -1:
@@ -52,7 +52,7 @@ cdef inline int table_copy(Table* copy, Table* table) except -1:
 
 cdef inline size_t table_bytes(Table* table) noexcept:
     """The size of a copy."""
-    return table.slots * (table.width + sizeof(uint32_t))
+    return table.slots * (table.width + 2 * sizeof(uint32_t))
 
 
 cdef inline Row* table_row(Table* table, uint32_t slot) noexcept nogil:
@@ -61,7 +61,7 @@ cdef inline Row* table_row(Table* table, uint32_t slot) noexcept nogil:
 
 cdef inline Row* table_find(Table* table, uint64_t key) noexcept nogil:
     """The row with a key, or NULL."""
-    cdef uint32_t slot = _bucket(table, key)[0]
+    cdef uint32_t slot = table_bucket(table, key)[0]
     cdef Row* row
     while slot:
         row = table_row(table, slot)
@@ -82,17 +82,17 @@ cdef inline Row* table_add(Table* table, uint64_t key) except NULL:
         slot = table.slots
         table.slots += 1
     table.count += 1
-    if table.count > table.buckets:
+    while 2 * table.count > table.buckets:
         _split(table)
     cdef Row* row = table_row(table, slot)
-    cdef uint32_t* bucket = _bucket(table, key)
+    cdef uint32_t* bucket = table_bucket(table, key)
     row.key, row.next, bucket[0] = key, bucket[0], slot
     return row
 
 
 cdef inline void table_remove(Table* table, uint64_t key) noexcept:
     """Remove the row with a key, which is there."""
-    cdef uint32_t* link = _bucket(table, key)
+    cdef uint32_t* link = table_bucket(table, key)
     cdef Row* row = table_row(table, link[0])
     while row.key != key:
         link = &row.next
@@ -103,7 +103,8 @@ cdef inline void table_remove(Table* table, uint64_t key) noexcept:
     table.count -= 1
 
 
-cdef inline uint32_t* _bucket(Table* table, uint64_t key) noexcept nogil:
+cdef inline uint32_t* table_bucket(Table* table, uint64_t key) noexcept nogil:
+    """Where the slot of the first row is that may have a key."""
     # Keys that follow each other, as order ids do, stay neighbours.  Without the seed nobody can make others collide.
     cdef uint32_t bucket = <uint32_t> (key + ((key >> 8) * table.multiplier >> 32)) & table.mask
     return &table.first[bucket if bucket < table.buckets else bucket & (table.mask >> 1)]
@@ -122,18 +123,18 @@ cdef inline void _split(Table* table) noexcept:
     while slot:
         row = table_row(table, slot)
         behind = row.next
-        bucket = _bucket(table, row.key)
+        bucket = table_bucket(table, row.key)
         row.next, bucket[0] = bucket[0], slot
         slot = behind
 
 
 cdef inline int _reserve(Table* table, size_t capacity) except -1:
     """Make room for so many slots; MemoryError leaves the table as it was."""
-    cdef void* rows = PyMem_RawRealloc(table.rows, capacity * table.width) if capacity <= 1U << 31 else NULL
+    cdef void* rows = PyMem_Realloc(table.rows, capacity * table.width) if capacity <= 1U << 30 else NULL
     if rows == NULL:
         raise MemoryError
     table.rows = <char*> rows
-    cdef void* first = PyMem_RawRealloc(table.first, capacity * sizeof(uint32_t))
+    cdef void* first = PyMem_Realloc(table.first, 2 * capacity * sizeof(uint32_t))
     if first == NULL:
         raise MemoryError
     table.first = <uint32_t*> first
