@@ -88,10 +88,7 @@ MOVED: Final = {
     "matchengine.exchange_machine": "matchengine.venue.exchange_machine",
     "matchengine.failures": "matchengine.replication.contracts.failures",
     "matchengine.feeds": "matchengine.venue.feeds",
-    "matchengine.feeds.finished_orders": "matchengine.venue.feeds.executions",
-    "matchengine.feeds.phase_changes": "matchengine.venue.feeds.history",
     "matchengine.feeds.succession": "matchengine.venue.feeds.feeds",
-    "matchengine.feeds.trade_search": "matchengine.venue.feeds.executions",
     "matchengine.feeds.trades": "matchengine.venue.server.trade_stream",
     "matchengine.fix": "matchengine.gateways.fix",
     "matchengine.grpc_endpoints": "matchengine.replication.transport.grpc_endpoints",
@@ -154,7 +151,6 @@ MOVED: Final = {
     "matchengine.service.book_changes": "matchengine.venue.server.book_changes",
     "matchengine.service.brief_answers": "matchengine.venue.server.translation",
     "matchengine.service.exchange_metrics": "matchengine.venue.server.node_exchange",
-    "matchengine.service.executions": "matchengine.venue.server.executions",
     "matchengine.service.feeds": "matchengine.venue.server.feeds",
     "matchengine.service.followers": "matchengine.venue.server.subscribers",
     "matchengine.service.gateway_sessions": "matchengine.venue.server.gateway_sessions",
@@ -215,8 +211,9 @@ MOVED: Final = {
 #: Flags that are gone, by command: each stands for this value of another option.
 FLAGS: Final = {"submit": {"ioc": ("tif", "ioc")}}
 
-#: The default of a setting that has no effect.
+#: The defaults of settings that have no effect.
 QUIET_SHARE: Final = 50
+FEED_BATCHES: Final = 1_000_000
 
 
 def no_effect(old: str, *, is_used: bool = True) -> None:

@@ -114,9 +114,9 @@ def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
     started = []
     monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
     monkeypatch.setattr("matchengine.cli.node.run_process", lambda _config, machine, *_, **__: started.append(machine))
-    assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
-    history = started[0].inner.history
-    assert (history.most_bytes, history.most_batches) == (3 * 2**20, 50)
+    with pytest.warns(DeprecationWarning, match="feed_batches .* has no effect"):
+        assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
+    assert started[0].inner.journal._memory_bytes == 3 * 2**20
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

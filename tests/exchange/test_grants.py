@@ -25,6 +25,7 @@ from hypothesis import strategies as st
 
 from matchengine.exchange import grants as grants_module
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_grants, pack_traders
 from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -250,10 +251,9 @@ def test_followers_get_the_reports_that_the_answer_to_few_orders_lacks():
     exchange.restore(market_with_makers().machine.snapshot())
     sweep = Entry(9, 1, data=batch(new(2, BUY, 9, 100, account=9)), level=EVERY_ROUTE_LEVEL, client="trader tom")
     stepwise = b"".join(finish(market_with_makers().machine.begin(sweep)))
-    added = []
-    exchange.history.add = added.append
     assert exchange.begin_or_answer(sweep) == stepwise
-    assert accounts_in(b"".join(added[0].answer)) == [*range(1, 10)]
+    (added,) = exchange.journal.view.tables[-1].batches()
+    assert sorted({report.account for report in unpack_full_reports(b"".join(added.reports))}) == [*range(1, 10)]
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,6 @@ class Pair:
         expected, begun = b"".join(finish(self.stepping.begin(entry))), self.prompt.begin_or_answer(entry)
         if isinstance(begun, bytes):
             self.at_once += 1
-        else:
-            assert not self.prompt.history.is_current
         assert (begun if isinstance(begun, bytes) else b"".join(finish(begun))) == expected
         assert told(self.prompt, self.index) == told(self.stepping, self.index)
         return expected
@@ -47,14 +45,14 @@ class Pair:
 
 def told(exchange, index):
     """What followers can learn after an entry."""
-    history, phases = exchange.history, exchange.phases
+    phases = exchange.phases
     changes = [(phases.between(symbol, 0, index), phases.known_after(symbol, index)) for symbol in ("S1", "S2")]
-    return history.is_current, history.begin, history.end, history[history.end - 1], changes
+    return exchange.index, [*exchange.journal.view.tables[-1].batches(index - 1)], changes
 
 
 @pytest.mark.parametrize("kind", [random_batch, random_unseen_batch, random_banded_batch])
 @pytest.mark.parametrize("seed", range(4))
-def test_answers_history_and_state_are_those_of_steps(kind, seed):
+def test_answers_journal_and_state_are_those_of_steps(kind, seed):
     chance, pair, time = random.Random(seed), Pair(level=NEWEST_LEVEL - seed), 1
     for _ in range(300):
         time += chance.choice((-1, 0, 1, 2, A_DAY // 9 * (seed % 2)))

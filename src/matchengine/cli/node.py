@@ -18,6 +18,7 @@ from typing import Annotated, Final, Literal
 from cyclopts import App, ArgumentCollection, CycloptsError, Parameter
 from cyclopts.config import Dict, Env
 
+from matchengine import compat
 from matchengine.cli.exits import Exit
 from matchengine.cli.kernel_build import describe, require_fresh
 from matchengine.cli.logs import LogForm, log_to_stderr
@@ -33,7 +34,6 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import read_toml
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.feeds.history import HISTORY_BATCHES
 from matchengine.venue.server import exchange_services
 
 # --- settings ------------------------------------------------------------------------------
@@ -108,7 +108,7 @@ def node(
     connections: Whole = 4096,
     client_orders: Whole = 0,
     feed_memory: Annotated[int, whole(1, 65_536)] = 64,
-    feed_batches: Annotated[int, whole(1, 10**9)] = HISTORY_BATCHES,
+    feed_batches: Annotated[int, whole(1, 10**9)] = compat.FEED_BATCHES,
     client_calls: Whole = 1000,
     client_open_calls: Whole = 1024,
     client_memory: Whole = 64,
@@ -170,7 +170,7 @@ def node(
     feed_memory
         MiB of recent reports and trades that the node remembers, so that clients can resume after an interruption.
     feed_batches
-        Maximum number of batches that the node remembers for the same purpose, however small they are.
+        Has no effect.
     client_calls
         Maximum gRPC calls per second of one client; 0 for no limit.
     client_open_calls

@@ -5,21 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, final
 
+from matchengine import compat
 from matchengine.errors import NewerVersionError
 from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.layout import KIND_ORDERS, NewerLayoutError, few_orders
+from matchengine.exchange.layout import NewerLayoutError, few_orders
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.replication.contracts.state_machine import Execution, finish
 from matchengine.replication.raft.types import Entry
-from matchengine.venue.feeds.history import (
-    HISTORY_BATCHES,
-    HISTORY_BYTES,
-    AppliedBatch,
-    BegunPhase,
-    History,
-    PhaseChanges,
-)
-from matchengine.venue.feeds.positions import Bookings, changed_bookings
+from matchengine.replication.storage.files import FileSystem
+from matchengine.venue.feeds.phase_changes import BegunPhase, PhaseChanges
+from matchengine.venue.journal.journal import MEMORY_BYTES, Journal
+from matchengine.venue.journal.records import Batch, pack_marks
+from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal_keeper import JournalKeeper
 
 
 class ExchangeStateMachine:
@@ -44,7 +42,7 @@ class ExchangeStateMachine:
         granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
         # A node stops on NewerVersionError instead of treating it as a fault of the machine.
         try:
-            return engine.begin(self._screened(entry), entry.appended_at, granted)
+            return engine.begin(self._screened(entry), entry.appended_at, granted, entry.index)
         except NewerLayoutError as error:
             raise NewerVersionError(str(error)) from error
 
@@ -80,75 +78,96 @@ class ExchangeStateMachine:
 
 @final
 class RecordedExchange(ExchangeStateMachine):
-    """An exchange that can be followed: ``history`` gets every batch of orders that it executes."""
+    """An exchange that can be followed: ``journal`` gets every batch that it executes.
+
+    ``on_applied()`` is called after each, and after a restore on the thread of that.
+    """
 
     def __init__(
-        self, seed: int = 0, history_bytes: int = HISTORY_BYTES, history_batches: int = HISTORY_BATCHES
+        self,
+        seed: int = 0,
+        history_bytes: int = MEMORY_BYTES,
+        history_batches: int = compat.FEED_BATCHES,
+        *,
+        retention: Retention | None = None,
+        fs: FileSystem | None = None,
     ) -> None:
-        """``seed`` as in :class:`MatchingEngine`; the others are the limits of :class:`History`."""
+        """``seed`` as in :class:`MatchingEngine`; the journal keeps ``history_bytes`` in memory.
+
+        With a ``retention``, a node puts the journal on the disk, which is ``fs`` if that is given.
+        """
         super().__init__(seed, is_recorded=True)
-        self.history = History(history_bytes, history_batches)
-        self.bookings = Bookings()
+        compat.no_effect("feed_batches (history_batches)", is_used=history_batches != compat.FEED_BATCHES)
+        self.keeper = JournalKeeper(self.engine, history_bytes, retention, fs)
         self.phases = PhaseChanges()
+        self.on_applied: Callable[[], None] = lambda: None
+
+    @property
+    def journal(self) -> Journal:
+        """What it has executed."""
+        return self.keeper.journal
+
+    @property
+    def index(self) -> int:
+        """The last log entry that the journal has heard of."""
+        return self.journal.view.tables[-1].summary.until
 
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
-        self.history.is_current = False
         self.phases.reach(entry.index - 1)
-        changed = changed_bookings(entry.data, self.engine)
-        return _RecordedExecution(self, entry.index, self._begin(entry), changed)
+        return _RecordedExecution(self, entry, self._begin(entry))
 
     def begin_or_answer(self, entry: Entry) -> bytes | Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Prompt`."""
         engine = self.engine
         if not few_orders(entry.data) or entry.level != engine.level:
             return self.begin(entry)
-        self.history.is_current = False
         self.phases.reach(entry.index - 1)
         granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
-        begun = engine.begin_few(self._screened(entry), entry.appended_at, granted)
+        begun = engine.begin_few(self._screened(entry), entry.appended_at, granted, entry.index)
         if isinstance(begun, BatchExecution):
-            return _RecordedExecution(self, entry.index, begun, set())
+            return _RecordedExecution(self, entry, begun)
         answer, updates = begun
-        self.history.add(AppliedBatch(entry.index, engine.time, (), (answer,), updates))
+        self.record(entry, updates)
         return answer if granted is None else engine.for_sender(answer, granted)
+
+    def record(self, entry: Entry, updates: tuple[bytes, ...]) -> None:
+        """Append the batch that the engine has just executed to the journal, with its book updates."""
+        engine, index = self.engine, entry.index
+        time, reports = engine.time, engine.take_full_reports()
+        marks = pack_marks(engine.take_sequences(), index, time)
+        self.journal.append(
+            Batch(index, time, entry.data, entry.level, entry.appended_at, entry.client, reports, updates, marks)
+        )
+        self.on_applied()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :meth:`MatchingEngine.restore`."""
-        self.history.is_current = False
         self.phases = PhaseChanges(is_restored=True)
         super().restore(chunks)
-        self.history.restored(self.engine.time)
+        self.on_applied()
 
 
 class _RecordedExecution:
     """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
 
-    __slots__ = ("_changed_bookings", "_exchange", "_execution", "_index")
+    __slots__ = ("_entry", "_exchange", "_execution")
 
-    def __init__(
-        self, exchange: RecordedExchange, index: int, execution: BatchExecution, changed_bookings: set[int]
-    ) -> None:
+    def __init__(self, exchange: RecordedExchange, entry: Entry, execution: BatchExecution) -> None:
         self._exchange = exchange
-        self._index = index
+        self._entry = entry
         self._execution = execution
-        self._changed_bookings = changed_bookings
 
     def step(self) -> tuple[bytes, ...] | None:
-        """As that of the engine; the last step writes the history."""
+        """As that of the engine; the last step writes the journal."""
         chunks = self._execution.step()
         if chunks is None:
             return None
         exchange = self._exchange
         engine = exchange.engine
-        # The answer to the definition of an instrument has no reports.
-        answer = self._execution.reports if chunks[0][1] == KIND_ORDERS else ()
-        notices = engine.take_notices() if answer else ()
-        if self._changed_bookings:
-            exchange.bookings.change(self._changed_bookings, engine.totals()[2])
         for number, phase in engine.take_phases():
             instrument = engine.instrument(number)
             assert instrument is not None
-            exchange.phases.add(instrument.symbol, BegunPhase(self._index, engine.time, phase))
-        exchange.history.add(AppliedBatch(self._index, engine.time, notices, answer, engine.take_updates()))
+            exchange.phases.add(instrument.symbol, BegunPhase(self._entry.index, engine.time, phase))
+        exchange.record(self._entry, engine.take_updates())
         return chunks

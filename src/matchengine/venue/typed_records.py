@@ -28,6 +28,8 @@ from matchengine.v1 import exchange_pb2 as pb
 if TYPE_CHECKING:
     from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
 
+    from matchengine.v1.journal_pb2 import TradePage
+
 #: As a number, which is quicker to compare.
 _ALL_CANCELED: Final = int(ExecType.ALL_CANCELED)
 _REASONS: Final = {int(reason): reason.name if reason else "" for reason in Reason}
@@ -65,7 +67,7 @@ def trade_rows(packed: bytes, instrument: Instrument) -> list[TradeRow]:
     ]
 
 
-def add_trades(response: pb.TradesResponse, trades: Iterable[TradeRow]) -> None:
+def add_trades(response: pb.TradesResponse | TradePage, trades: Iterable[TradeRow]) -> None:
     """Add trades to a response as messages."""
     add = response.trades.add
     for trade in trades:

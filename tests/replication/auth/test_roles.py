@@ -30,6 +30,7 @@ DENIED, UNAVAILABLE = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAVAIL
 VIEWER = {
     "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus", "Totals"},
     "matchengine.v1.Feeds": {"Book", "BookByOrder", "Trades", "InstrumentStatus"},
+    "matchengine.v1.Journal": {"Trades", "Candles", "Status"},
     "matchengine.v1.Machine": {"Query"},
     "matchengine.v1.Cluster": {"Status"},
     "RaftAdmin": {"AppliedIndex", "GetConfiguration", "LastContact", "LastIndex", "Leader", "State", "Stats"},
@@ -40,6 +41,7 @@ VIEWER = {
 TRADER = {
     "matchengine.v1.MarketData": {"Order", "OpenOrders", "Account"},
     "matchengine.v1.Feeds": {"Reports", "ManyReports", "Executions"},
+    "matchengine.v1.Journal": {"Reports", "Orders"},
     "matchengine.v1.OrderEntry": {"Submit", "Stream"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }

@@ -38,9 +38,8 @@ from matchengine.replication.storage.log import SegmentedLog
 from matchengine.replication.storage.stable import StableFile
 from matchengine.replication.storage.storage import Storage
 from matchengine.testing.simulator.timeline import MS, SECOND
-from matchengine.venue.feeds.feed import Feed
-from matchengine.venue.feeds.feeds import Feeds
-from matchengine.venue.feeds.history import History
+from matchengine.venue.journal.cursors import reports_after, steps_after
+from matchengine.venue.journal.journal import Journal
 
 #: Frames of several entries, and syncs of several frames.
 many_frames = like(crowded, frame_bytes=300, disk_latency=(5 * MS, 60 * MS))
@@ -181,13 +180,13 @@ NODE = (
             (F.SUCCESSION,), habits=steady_short, seed=1),
     # --- feeds ---
     Planted("a feed repeats what a subscriber knows", "", "feeds",
-            edited(Feed.since, {"self._behind(first)": "self._behind(max(0, first - 1))"}),
+            edited(steps_after, {"first_sequence=sequence + 1": "first_sequence=sequence"}),
             (F.KILL,), habits=steady),
-    Planted("a resumed feed leaves out a batch", "", "feeds",
-            edited(Feeds.reach_back, {"if feed.number in parts:": "if feed.number in parts and read:"}),
+    Planted("a resumed feed leaves out a report", "", "feeds",
+            edited(reports_after, {"first_sequence=sequence + 1": "first_sequence=sequence + 1 + (sequence == 9)"}),
             (F.KILL,), habits=steady, seed=1),
     Planted("a feed goes on over a restored snapshot", "", "feeds",
-            edited(History.restored, {"self._is_outdated = True": "pass"}),
+            edited(Journal.stand_at, {"self._table = Table(index, time)": "return"}),
             (F.SUCCESSION,), habits=steady_short, seed=1),
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",

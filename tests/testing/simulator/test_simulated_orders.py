@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from matchengine.exchange.layout import REPORT
+from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.chance import Chance
@@ -13,7 +13,6 @@ from matchengine.testing.simulator.simulation import Plan, run
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.feeds.history import reports_of
 
 #: Between two batches.
 STEP_NS = 10**7
@@ -32,9 +31,8 @@ def test_random_orders_do_everything() -> None:
         for instrument in exchange.engine.instruments[-2:]:
             unset = {rule for rule in unset if not exchange.engine.rule(instrument.number, rule)}
     assert not unset
-    for position in range(exchange.history.begin, exchange.history.end):
-        for chunk, start in reports_of(exchange.history[position]):
-            told.update((report[0], report[3]) for report in REPORT.iter_unpack(chunk[start:]))
+    for batch in (batch for table in exchange.journal.view.tables for batch in table.batches()):
+        told.update((report.exec_type, report.reason) for report in unpack_full_reports(b"".join(batch.reports)))
     assert {exec_type for exec_type, _ in told} == set(ExecType)
     reasons = {reason for _, reason in told}
     assert reasons >= {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
 import msgspec
@@ -17,7 +16,7 @@ from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
 from matchengine.v1.exchange_pb2 import NewOrder, ReportsRequest
 from matchengine.venue.server import translation
-from matchengine.venue.server.account_reports import AccountReports, ReportSource
+from matchengine.venue.server.account_reports import AccountReports
 
 
 async def _read_what_is_here(_node) -> int:
@@ -40,10 +39,10 @@ def _commit_nothing_after_a_restart() -> None:
         _count(lambda _: 0)
 
 
-def _begin_too_early(self: ReportSource, request: ReportsRequest) -> AbstractAsyncContextManager[AccountReports]:
+def _begin_too_early(self: AccountReports, subscribers, request: ReportsRequest, *more) -> None:
     """The last entries before ``after`` need not have a report of the account."""
     request.after = max(request.after - 50, 0)
-    return _BEGIN(self, request)
+    _BEGIN(self, subscribers, request, *more)
 
 
 def _count(majority: Callable[[Sequence[int]], int]) -> None:
@@ -53,13 +52,13 @@ def _count(majority: Callable[[Sequence[int]], int]) -> None:
 
 
 AN_HOUR = 3600 * 10**9
-_BEGIN = ReportSource.begin
+_BEGIN = AccountReports.__init__
 _ATTRIBUTES = translation._attributes
 BUGS = {
     "reads without a read index": lambda: setattr(RaftNode, "read_index", _read_what_is_here),
     "retries are executed again": lambda: setattr(SessionMachine, "_command", _execute_every_time),
     "one node is a majority": lambda: _count(max),
-    "reports come again after a resume": lambda: setattr(ReportSource, "begin", _begin_too_early),
+    "reports come again after a resume": lambda: setattr(AccountReports, "__init__", _begin_too_early),
     "orders outlast their time": lambda: setattr(translation, "_attributes", _last_longer),
     "nothing is committed after a restart": _commit_nothing_after_a_restart,
 }

@@ -9,7 +9,10 @@ from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERS
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
+from matchengine.venue.server.feeds import FeedsService
 from matchengine.venue.server.instrument_rules import pack_instrument
+from matchengine.venue.server.journal_pages import JournalPages
+from matchengine.venue.server.subscribers import Subscribers
 
 HOW = OrdType.LIMIT | TimeInForce.GTC << 4
 
@@ -36,9 +39,18 @@ class Market:
         for node in self.nodes:
             entry = Entry(self.index, 1, data=packed, appended_at=1_000 * self.index, level=NEWEST_LEVEL)
             node.machine.inner.apply([entry])
+            node.engine.log.index = self.index
 
     def send(self, *commands):
         self.put(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, len(commands)) + b"".join(commands))
+
+    def restore(self, *nodes):
+        """Let nodes, or all, install a snapshot of the first one, as if they had been away for long."""
+        snapshot = [*self.nodes[0].machine.inner.snapshot()]
+        for node in nodes or self.nodes:
+            node.machine.inner.restore(snapshot)
+            node.machine.inner.keeper.resume(self.index)
+            node.engine.log.index = self.index
 
     async def serve(self, node, serving):
         """Begin to serve clients."""
@@ -53,6 +65,11 @@ class Market:
     @property
     def engine(self):
         return self.nodes[0].machine.inner.engine
+
+
+def feeds_service(node):
+    """The service, for calls without gRPC."""
+    return FeedsService(Subscribers(node, node.machine.inner), JournalPages(node, node.machine.inner))
 
 
 async def take(stream, count):

@@ -10,7 +10,7 @@ import grpc
 import msgspec
 import pytest
 from exchange_tools import batch, new, reduce, rules_batch, terms
-from feed_market import Market, cancel, order, take
+from feed_market import Market, cancel, feeds_service, order, take
 from random_batches import random_batch
 
 from matchengine.errors import GapError, RefusedError
@@ -23,9 +23,7 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 from matchengine.v1.machine_pb2 import OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
-from matchengine.venue.feeds import positions as positions_module
-from matchengine.venue.feeds.positions import AccountPositions
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.server import (
     account_reports,
     book_changes,
@@ -141,8 +139,7 @@ async def test_positions_go_on_behind_a_restored_snapshot(market):
         exchange.put(rules_batch((Rule.POSITIONS, 1)))
         trade(exchange, Side.BUY, 50)
         trade(exchange, Side.SELL, 20)
-        for node in exchange.nodes:
-            node.machine.inner.restore([*node.machine.inner.snapshot()])
+        exchange.restore()
         assert await take(positions, 1) == [{"ACME": "30"}]
         trade(exchange, Side.SELL, 35)
         assert await take(positions, 1) == [{"ACME": "-5"}]
@@ -158,8 +155,7 @@ async def test_positions_go_over_to_another_lot_size(market):
         assert await take(positions, 1) == [{"ACME": "50.0"}]
         trade(exchange, Side.SELL, 25, instrument=2)
         assert await take(positions, 1) == [{"ACME": "47.5"}]
-        # The old instrument no longer books positions, so nobody can tell those of its trades.
-        assert fills(await take(reader.reports(after=0), 4)) == [("ACME", "50", ""), ("ACME", "2.5", "47.5")]
+        assert fills(await take(reader.reports(after=0), 4)) == [("ACME", "50", "50"), ("ACME", "2.5", "47.5")]
 
 
 async def test_past_trades_have_positions_on_every_page(market):
@@ -174,70 +170,6 @@ async def test_past_trades_have_positions_on_every_page(market):
         assert [[report.position for report in page.reports] for page in pages] == [
             ["1", "3"], ["6", "10"], ["3", "6"], ["1", "3"], ["10"], ["3"],
         ]  # fmt: skip
-
-
-async def test_a_page_that_was_given_up_does_not_change_the_next_one(make_node, monkeypatch):
-    exchange = Market([make_node()])
-    node = exchange.nodes[0]
-    exchange.put(rules_batch((Rule.POSITIONS, 1)))
-    for _ in range(5):
-        trade(exchange, Side.BUY, 1)
-    executions = feeds.FeedsService(node, node.machine.inner)._executions
-    request = pb.ExecutionsRequest(account=2, first=1)
-    move = AccountPositions.move
-
-    def given_up(*to):
-        for _ in move(*to):
-            asking.cancel()
-            yield
-
-    monkeypatch.setattr(positions_module, "REPORTS_PER_PIECE", 1)
-    monkeypatch.setattr(positions_module, "_SOME_BYTES", 1)
-    with monkeypatch.context() as patched:
-        patched.setattr(AccountPositions, "move", given_up)
-        asking = asyncio.create_task(executions.page(request, 1))
-        await asyncio.wait([asking])
-    assert asking.cancelled()
-    page = await executions.page(request, 1)
-    assert [report.position for report in page.reports] == ["1", "2", "3", "4", "5"]
-
-
-async def test_the_positions_behind_a_gap_are_known_although_the_feed_moves_on(make_node, monkeypatch):
-    exchange = Market([make_node(RecordedExchange(0, 8_000))])
-    node = exchange.nodes[0]
-    exchange.put(rules_batch((Rule.POSITIONS, 1)))
-    source = feeds.FeedsService(node, node.machine.inner)._reports
-    move = AccountPositions.move
-
-    def trade_much():
-        for count in (100, 1):  # the first are too many for the feed
-            for _ in range(count):
-                trade(exchange, Side.BUY, 1)
-            yield from source.subscribers.accounts.catch_up()
-
-    def moved_late(*to):
-        yield from trade_much()
-        yield from move(*to)
-
-    async with source.begin(pb.ReportsRequest(account=2)) as account:
-        for _ in trade_much():
-            pass
-        monkeypatch.setattr(AccountPositions, "move", moved_late)
-        (told,) = [response async for response in account.updates(pb.ReportsResponse)]
-    node.stop_companions()
-    assert (told.gap, told.sequence) == (True, exchange.engine.account_sequence(2))
-    assert [position.quantity for position in told.positions] == ["202"]
-
-
-async def test_a_client_that_is_ahead_of_its_node_is_told_no_positions(make_node):
-    exchange = Market([make_node()])
-    node = exchange.nodes[0]
-    exchange.put(rules_batch((Rule.POSITIONS, 1)))
-    trade(exchange, Side.BUY, 1)
-    source = feeds.FeedsService(node, node.machine.inner)._reports
-    async with source.begin(pb.ReportsRequest(account=2, after=9)) as account:
-        assert [response async for response in account.updates(pb.ReportsResponse)] == []
-    node.stop_companions()
 
 
 async def test_reports_of_small_batches_come_together(market, monkeypatch):
@@ -325,8 +257,7 @@ async def test_changes_of_a_book_begin_at_the_sequence_of_its_depth(market):
 async def test_batches_go_on_behind_a_gap(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 9, 10_001), order(2, Side.BUY, 1, 10_001))
-        for node in exchange.nodes:
-            node.machine.inner.history.restored(9)
+        exchange.restore()
         exchange.send(order(3, Side.BUY, 2, 10_001))
         async with aclosing(reader.trade_batches("ACME")) as batches:
             (found,) = await take_behind_the_gap(batches)
@@ -372,41 +303,33 @@ async def test_a_large_book_comes_in_slices(market, monkeypatch):
 
 async def test_a_gap_is_told(market):
     async with market() as (exchange, reader):
-        for node in exchange.nodes:
-            node.machine.inner.history.most_bytes = 3_000
-        for name in range(1, 40):
-            exchange.send(order(name, Side.SELL, 1, 10_000))
+        exchange.send(order(1, Side.SELL, 1, 10_000), order(2, Side.SELL, 1, 10_000))
+        exchange.restore()
         exchange.send(order(99, Side.BUY, 5, 10_000))
         for stream in (reader.trades("ACME", after=1), reader.reports(after=1)):
             async with aclosing(stream) as told:
-                with pytest.raises(GapError, match="those after sequence 1 are no longer known"):
+                with pytest.raises(GapError, match="after sequence 1: no longer kept, complete since") as gap:
                     await take(told, 1)
+            assert gap.value.complete_since == 2_001
 
 
 async def test_trades_that_are_lost_while_a_gap_is_told_are_a_gap_as_well(make_node):
-    exchange = Market([make_node(RecordedExchange(0, 8_000))])
-    node = exchange.nodes[0]
-    service = feeds.FeedsService(node, node.machine.inner)
-    told = []
-
-    async def trade_much():
-        for _ in range(100):
-            trade(exchange, Side.BUY, 1)
-        await service._subscribers.when_current(service._subscribers.books, lambda: None)
+    exchange = Market([make_node()])
+    node, told = exchange.nodes[0], []
 
     async def send(response):
         told.append(response)
-        if len(told) < 3:  # the first response, and the first gap
-            await trade_much()
-        elif response.gap:
+        if len(told) < 4:
             trade(exchange, Side.BUY, 1)
         else:
             exchange.put(define("ACME", "1", Listing.DELIST))  # which ends the stream
+        if len(told) < 3:  # the first response, and the first gap
+            exchange.restore()
 
-    await feeds.FeedsService.Trades.__wrapped__(service, pb.TradesRequest(symbol="ACME", after=0), send)
+    await feeds.FeedsService.Trades.__wrapped__(feeds_service(node), pb.TradesRequest(symbol="ACME", after=0), send)
     node.stop_companions()
-    assert [response.gap for response in told] == [False, True, True, False]
-    assert [trade.trade_id for trade in told[-1].trades] == [201]
+    assert [(each.gap, each.sequence) for each in told] == [(False, 0), (True, 4), (True, 8), (False, 12)]
+    assert [trade.trade_id for trade in told[-1].trades] == [3]
 
 
 async def test_without_updates_a_client_is_told_so(market, monkeypatch):
@@ -663,13 +586,12 @@ async def test_a_client_that_is_too_slow_gets_the_whole_book_by_order(market, mo
         async with aclosing(aiter(book)) as changes:
             await take(changes, 1)
             await exchange.kill(exchange.nodes[reader._nodes._turn % 2])
-            if reason == "forgotten":
-                for node in exchange.nodes:
-                    node.machine.inner.history.most_bytes = 3_000
-            else:
-                monkeypatch.setattr(order_changes, "_FEW", 50)
             for name in range(1, 40):
                 exchange.send(order(name, Side.SELL, 1, 10_000), cancel(name - 1))
+            if reason == "forgotten":
+                exchange.restore()
+            else:
+                monkeypatch.setattr(order_changes, "_FEW", 50)
             await take(changes, 1)
             assert orders_of(book) == queues_of(exchange.engine) == ([], [(39, 10_000, 1)])
             assert book.readings == 2

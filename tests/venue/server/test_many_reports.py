@@ -8,54 +8,19 @@ from contextlib import aclosing, asynccontextmanager
 
 import grpc
 import pytest
-from feed_market import Market, order, take
+from feed_market import Market, feeds_service, order, take
 
 from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.feed_batches import ReportBatch
-from matchengine.venue.feeds.feeds import AccountFeeds
-from matchengine.venue.feeds.positions import AccountPositions
-from matchengine.venue.server import account_reports, feeds, many_reports, subscribers
+from matchengine.venue.server import many_reports, subscribers
 from matchengine.venue.server.account_reports import AccountReports
-from matchengine.venue.server.work_share import SHARE, TRADERS_SHARE, WorkShare
-from matchengine.venue.typed_records import ReportRow
-
-
-async def test_reports_take_more_time_if_one_subscriber_hears_of_few_orders(market, monkeypatch):
-    """Each report is caused by an order, but any number of subscribers could want it."""
-    monkeypatch.setattr(subscribers, "_MOST_TO_TRADE", 2)
-    used = []
-
-    class Noted(WorkShare):
-        def working(self):
-            used.append(self._share)
-            return super().working()
-
-    monkeypatch.setattr(subscribers, "WorkShare", Noted)
-    async with market() as (exchange, reader):
-        stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
-        streams = []
-        for name in (1, 2):
-            streams.append(stub.Reports(pb.ReportsRequest(account=1, after=name - 1)))
-            assert not (await streams[-1].read()).reports
-            exchange.send(order(name, Side.SELL, 1, 10_000))
-            assert [len((await stream.read()).reports) for stream in streams] == [1] * name
-        for stream in streams:
-            stream.cancel()
-        # An account for each, because the node may not yet know that the stream before has ended.
-        for account, after in ((2, 0), (3, 1)):
-            exchange.send(*(order(name, Side.SELL, 1, 10_000, account=account) for name in (1, 2, 3)))
-            stream = stub.Reports(pb.ReportsRequest(account=account, after=after))
-            while not (await stream.read()).reports:
-                pass
-            stream.cancel()
-    assert used == [TRADERS_SHARE, SHARE, SHARE, SHARE, TRADERS_SHARE]
 
 
 async def test_subscribers_hear_of_a_state_that_is_restored_while_they_are_being_woken(make_node, monkeypatch):
     """A restore ends on another thread, at any moment."""
-    monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 0)
+    monkeypatch.setattr(subscribers, "_PAUSE_S", 0)
     node = make_node()
     exchange = node.machine.inner
     woken = []
@@ -65,35 +30,16 @@ async def test_subscribers_hear_of_a_state_that_is_restored_while_they_are_being
             super().clear()
             woken.append(self)
             if len(woken) == 1:
-                exchange.history.on_updates()
+                exchange.on_applied()
 
     following = subscribers.Subscribers(node, exchange)
     following._woken = Woken()
-    following._start()
-    exchange.history.on_updates()
-    for _ in range(20):
-        await asyncio.sleep(0)
+    with following.listening_to(subscribers.LOG, lambda: False):
+        exchange.on_applied()
+        for _ in range(20):
+            await asyncio.sleep(0)
     node.stop_companions()
     assert len(woken) == 2
-
-
-async def test_earlier_positions_are_found_for_one_subscriber_after_the_other(make_node, monkeypatch):
-    """Each step takes up to 12 ms: many clients that return at the same time would cost a node its heartbeats."""
-    moving = []
-
-    def move(_positions, _feed, sequence):
-        moving.append(sequence)
-        for _ in range(3):
-            yield
-        assert moving == [sequence]
-        moving.clear()
-
-    monkeypatch.setattr(AccountPositions, "move", move)
-    node = make_node()
-    following = subscribers.Subscribers(node, node.machine.inner)
-    async with following.follow(following.accounts, 1) as feed:
-        await asyncio.gather(*(following.positions(feed, sequence) for sequence in range(5)))
-    node.stop_companions()
 
 
 @asynccontextmanager
@@ -141,36 +87,39 @@ async def test_a_node_that_has_forgotten_reports_leaves_them_to_another_one_also
     async with market() as (exchange, reader), shared(reader) as reports:
         for name in range(1, 6):
             exchange.send(order(name, Side.SELL, 1, 10_000))
-        served = exchange.nodes[(reader._nodes._turn + 1) % 2].machine.inner
-        served.restore(list(served.snapshot()))
+        exchange.restore(exchange.nodes[(reader._nodes._turn + 1) % 2])
         async with aclosing(reports.batches(1, 2)) as batches:
             assert await names_in(batches, 3) == [3, 4, 5]
 
 
-async def test_a_shared_stream_has_packed_reports_unless_they_are_few(market):
-    async with market() as (exchange, reader), shared(reader) as reports, aclosing(reports.batches(1, 0)) as batches:
-        await take(batches, 1)
-        for names, form in ((range(1, 8), pb.Report), (range(8, 16), ReportRow)):
-            exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in names))
-            (batch,) = await take(batches, 1)
-            assert [(type(row), row.cl_ord_id) for row in batch.rows()] == [(form, name) for name in names]
-
-
-@pytest.mark.parametrize(("packed", "counts"), [(False, [6, 4]), (True, [9, 1])])
-async def test_the_messages_of_a_shared_stream_are_bounded_in_both_forms(market, monkeypatch, packed, counts):
-    """Older gateways do not ask for packed reports, and could not read them."""
-    monkeypatch.setattr(subscribers.Subscribers, "packed_per_slice", 9)
-    for module in (many_reports, account_reports):
-        monkeypatch.setattr(module, "UPDATES_PER_SLICE", 6)
+@pytest.mark.parametrize(("full", "forms"), [(False, ["reports", "parts"]), (True, ["full", "full"])])
+async def test_a_shared_stream_has_packed_reports_unless_they_are_few_and_not_full(market, full, forms):
     async with market() as (exchange, reader):
         stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).ManyReports()
-        await stream.write(pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=1, packed=packed)))
+        await stream.write(pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=1, packed=True, full=full)))
         await stream.read()
-        exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in range(1, 11)))
-        for count in counts:
-            (part,) = (await stream.read()).parts
-            assert (ReportBatch(part.response).count, part.response.HasField("packed")) == (count, packed)
+        for names, form in zip((range(1, 8), range(8, 16)), forms, strict=True):
+            exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in names))
+            told = (await stream.read()).parts[0].response
+            assert getattr(told if form == "reports" else told.packed, form)
+            assert [row.cl_ord_id for row in ReportBatch(told).rows()] == [*names]
         stream.cancel()
+
+
+async def test_an_account_that_is_far_behind_does_not_hold_up_the_fills_of_others(market):
+    async with market() as (exchange, reader):
+        stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).ManyReports()
+        for number in (1, 2):
+            await stream.write(pb.ManyReportsRequest(number=number, begin=pb.ReportsRequest(account=number)))
+            await stream.read()
+        exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in range(1, 601)), order(1, Side.BUY, 1, 5, 2))
+        told = []
+        while sum(count for _, count in told) < 601:
+            (part,) = (await stream.read()).parts
+            told.append((part.number, len(part.response.reports)))
+        stream.cancel()
+    assert told[0] == (2, 1)
+    assert len(told) > 2, "messages are bounded"
 
 
 async def test_a_shared_stream_of_a_node_that_is_behind_ends(market, monkeypatch):
@@ -215,7 +164,7 @@ class Gateway:
     @asynccontextmanager
     async def following(self):
         """All accounts have begun."""
-        service = feeds.FeedsService(self._node, self._node.machine.inner)
+        service = feeds_service(self._node)
         serving = asyncio.create_task(service.ManyReports(None, self))
         await self._all_told.wait()
         yield
@@ -243,10 +192,10 @@ async def test_a_quiet_stream_costs_one_read_for_all_accounts(make_node, monkeyp
 async def test_updates_of_one_account_costs_no_look_at_the_others(make_node, monkeypatch):
     exchange = Market([make_node()])
     gateway, looked_at = Gateway(exchange.nodes[0], 100), set()
-    sequence = AccountReports.sequence.fget
+    unread = AccountReports.unread.fget
     async with gateway.following():
-        counted = property(lambda account: (looked_at.add(account.feed.number), sequence(account))[1])
-        monkeypatch.setattr(AccountReports, "sequence", counted)
+        counted = property(lambda account: (looked_at.add(account.feed[1]), unread(account))[1])
+        monkeypatch.setattr(AccountReports, "unread", counted)
         exchange.send(order(1, Side.SELL, 1, 10_000, account=7))
         await until(lambda: len(gateway.told) > 100)
     assert (gateway.told[100:], looked_at) == ([7], {7})
@@ -255,9 +204,10 @@ async def test_updates_of_one_account_costs_no_look_at_the_others(make_node, mon
 async def test_no_turn_of_the_loop_begins_or_ends_many_accounts(make_node, monkeypatch):
     """A gateway follows thousands, and a leader that stood still for all of them would be deposed."""
     turn, begun, ended = [0], [], []
-    follow, leave = AccountFeeds.follow, AccountFeeds.leave
-    monkeypatch.setattr(AccountFeeds, "follow", lambda *of: (begun.append(turn[0]), follow(*of))[1])
-    monkeypatch.setattr(AccountFeeds, "leave", lambda *of: (ended.append(turn[0]), leave(*of))[1])
+    stream = many_reports.ManyReportsStream
+    begin, end = stream._begin, stream._end
+    monkeypatch.setattr(stream, "_begin", lambda *of: (begun.append(turn[0]), begin(*of)))
+    monkeypatch.setattr(stream, "_end", lambda self, n: (n in self._accounts and ended.append(turn[0]), end(self, n)))
 
     async def count():
         while True:

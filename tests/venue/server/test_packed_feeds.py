@@ -1,4 +1,4 @@
-"""Packed trades and reports tell exactly what typed ones do, and busy feeds are told in rounds."""
+"""Packed trades and reports tell exactly what typed ones do."""
 
 from __future__ import annotations
 
@@ -11,22 +11,18 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 from exchange_tools import new, rules_batch, terms, text_batch
-from feed_market import Market, cancel, order, take
+from feed_market import cancel, order, take
 from random_batches import random_batch
 
 from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.kernel import public_trades
-from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
-from matchengine.exchange.types import Peg, Phase, Rule, Side, UpdateAction
+from matchengine.exchange.layout import REPORT, TRADE
+from matchengine.exchange.types import Peg, Phase, Rule, Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds as client_feeds
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
-from matchengine.venue.feeds.feed import Feed, Span
-from matchengine.venue.feeds.history import AppliedBatch
-from matchengine.venue.server import feeds, subscribers, trade_stream
+from matchengine.venue.server import subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.server.work_share import WorkShare
 from matchengine.venue.typed_records import ReportRow, reason_name
 
 
@@ -70,7 +66,7 @@ def trades_in(told):
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, monkeypatch, seed):
-    monkeypatch.setattr(subscribers.Subscribers, "packed_per_slice", 7)
+    monkeypatch.setattr(subscribers.Subscribers, "read_bytes", 7 * TRADE.size)
     chance = random.Random(seed)
     async with market() as (exchange, reader):
         exchange.put(pack_instrument("BETA", "0.005", "0.25"))
@@ -167,45 +163,6 @@ def test_a_reason_of_a_newer_node_is_told_as_its_number():
     assert [reason_name(number) for number in (0, 2, 255)] == ["", "UNKNOWN_ORDER", "255"]
 
 
-def test_the_latest_trades_are_found_once_for_all_subscribers(monkeypatch):
-    monkeypatch.setattr(trade_stream, "_KEPT_BYTES", 2 * (trade_stream._OVERHEAD + TRADE.size))
-    recent, searched = trade_stream.RecentTrades(), []
-
-    def pack_trades(updates, instrument, index, time):
-        searched.append(index)
-        return public_trades.pack_trades(updates, instrument, index, time)
-
-    monkeypatch.setattr(trade_stream, "pack_trades", pack_trades)
-    for index in (1, 2, 1, 2, 3, 2, 1):
-        span = Span(index - 1, index, index, 9, (traded(1, index),), None)
-        assert list(recent.of(1, span)) == [TRADE.pack(index, 100, 5, index, 9, Side.SELL)]
-    assert searched == [1, 2, 3, 1], "only two are kept"
-
-
-@pytest.mark.parametrize("others", [1, 5000])
-def test_the_trades_of_other_instruments_in_a_batch_are_left_out(others):
-    batch = AppliedBatch(3, 9, (), (), (traded(2, 6) * others, traded(1, 7) + traded(257, 8)))
-    found = trade_stream.RecentTrades().of(1, Span(0, 2, 3, 9, batch, None))
-    assert b"".join(found) == TRADE.pack(7, 100, 5, 3, 9, Side.SELL)
-
-
-@pytest.mark.parametrize(("instrument", "reached"), [(1, 3), (2, trade_stream._READ_SPANS)])
-def test_a_read_of_trades_ends_with_a_full_slice_and_after_some_spans(instrument, reached):
-    feed = Feed(1, 0, 0, None, BOOK_UPDATE.size, 10_000)
-    feed.most_bytes = 2**30
-    for index in range(1000):
-        feed.add(index, AppliedBatch(index, 9, (), (), ()), 1, (traded(instrument, index),))
-    following = SimpleNamespace(trades_share=WorkShare(), packed_per_slice=2)
-    stream = trade_stream.TradeStream(
-        following, trade_stream.RecentTrades(), SimpleNamespace(number=1), pb.Instrument(), None
-    )
-    assert stream._read(feed, 0)[0] == reached
-
-
-def traded(instrument, trade_id):
-    return BOOK_UPDATE.pack(UpdateAction.TRADED, Side.BUY, 0, instrument, 77, 100, 5, trade_id)
-
-
 async def test_messages_are_smaller_for_many_subscribers(market, monkeypatch):
     monkeypatch.setattr(subscribers, "_PACKED_FOR_ALL", 600)
     async with market() as (exchange, reader):
@@ -215,37 +172,3 @@ async def test_messages_are_smaller_for_many_subscribers(market, monkeypatch):
         told = await reports_told(exchange, reader, 1, packed=True)
         other.cancel()
         assert [ReportBatch(each).count for each in told] == [0, 300, 300]
-
-
-@pytest.mark.parametrize(
-    ("start", "told", "waiting", "rests_s"),
-    [(7, 512, 0, []), (7, 1000, 999, [0.01]), (7, 1000, 1000, []), (7, 9000, 0, [0.05]), (8, 9000, 0, [])],
-)
-async def test_a_subscriber_rests_after_much_updates_unless_it_is_behind(monkeypatch, start, told, waiting, rests_s):
-    slept = []
-    monkeypatch.setattr(subscribers, "asyncio", SimpleNamespace(sleep=lambda s: asyncio.sleep(0, slept.append(s))))
-    await subscribers.rest(
-        SimpleNamespace(start=start, sequence=7 + told + waiting), 7, 7 + told, subscribers.REPORTS_S
-    )
-    assert slept == pytest.approx(rests_s)
-
-
-async def test_a_feed_for_which_no_subscriber_waits_is_read_seldom(make_node, monkeypatch):
-    monkeypatch.setattr(subscribers, "_PAUSE_S", 0)
-    monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 3600)
-    exchange = Market([make_node()])
-    node = exchange.nodes[0]
-    following = feeds.FeedsService(node, node.machine.inner)._subscribers
-    async with following.follow(following.books, 1) as feed:
-        for name in (1, 2, 3):
-            exchange.send(order(name, Side.SELL, 1, 100))
-            for _ in range(20):
-                await asyncio.sleep(0)
-        assert feed.sequence == 1
-        monkeypatch.setattr(subscribers, "_BUSY_PAUSE_S", 0)
-        assert await following.updates(feed, 1)
-        exchange.send(order(4, Side.SELL, 1, 100))
-        async with asyncio.timeout(30):
-            while feed.sequence < 4:  # noqa: ASYNC110 - a subscriber that waited would have it read
-                await asyncio.sleep(0)
-    node.stop_companions()

@@ -9,13 +9,13 @@ import pytest
 from feed_market import cancel, order, take
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.layout import COMMAND, TRADE
 from matchengine.exchange.types import CommandType, Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.feeds.feeds import AccountFeeds
-from matchengine.venue.server import executions, market_data, price_level_changes, trade_stream
+from matchengine.venue.journal import queries
+from matchengine.venue.server import market_data, price_level_changes, trade_stream
 from matchengine.venue.server.subscribers import Subscribers
 
 
@@ -44,30 +44,14 @@ async def test_past_trades_come_in_pages(market):
             await reader.executions(limit=10_001)
 
 
-async def test_pages_are_read_out_of_the_history_once(market, monkeypatch):
-    searches = []
-    search = AccountFeeds.reach_back
-    monkeypatch.setattr(AccountFeeds, "reach_back", lambda *of: (searches.append(of[2]), search(*of))[1])
-    async with market() as (exchange, _):
-        sell_five(exchange)
-        async with ExchangeReader(exchange.nodes[0].served_at) as reader:
-            pages = [await reader.executions(first=first, limit=1, all_reports=True) for first in (1, 2, 3)]
-            exchange.send(order(9, Side.SELL, 1, 10_009))
-            pages += [await reader.executions(first=first, limit=9, all_reports=True) for first in (4, 5)]
-        assert [[report.sequence for report in page.reports] for page in pages] == [[1], [2], [3], [4], [5]]
-        assert [page.more for page in pages] == [True, True, True, True, False]
-        assert searches == [0, 4], "the second time for what has come in the meantime"
-
-
 async def test_a_node_that_has_forgotten_trades_leaves_them_to_another_one(market):
     async with market() as (exchange, reader):
         sell_five(exchange)
-        exchanges = [node.machine.inner for node in exchange.nodes]
-        exchanges[0].restore([*exchanges[0].snapshot()])
+        exchange.restore(exchange.nodes[0])
         for _ in exchange.nodes:  # each of them is asked first once
             found = await reader.executions()
             assert (len(found.reports), found.known_from) == (2, 0)
-        exchanges[1].restore([*exchanges[1].snapshot()])
+        exchange.restore(exchange.nodes[1])
         found = await reader.executions()
         assert (list(found.reports), found.known_from, found.next, found.more) == ([], 5, 5, False)
         assert (await reader.executions(first=5)).known_from == 0
@@ -76,13 +60,12 @@ async def test_a_node_that_has_forgotten_trades_leaves_them_to_another_one(marke
 async def test_a_node_that_has_forgotten_an_order_leaves_it_to_another_one(market):
     async with market() as (exchange, reader):
         sell_five(exchange)
-        exchanges = [node.machine.inner for node in exchange.nodes]
-        exchanges[0].restore([*exchanges[0].snapshot()])
+        exchange.restore(exchange.nodes[0])
         exchange.send(order(8, Side.SELL, 1, 10_009))
         for _ in exchange.nodes:  # each of them is asked first once
             assert (await reader.order(cl_ord_id=1)).ord_status == "2"
             assert (await reader.order(cl_ord_id=999)).known_since == 1
-        exchanges[1].restore([*exchanges[1].snapshot()])
+        exchange.restore(exchange.nodes[1])
         exchange.send(order(9, Side.SELL, 1, 10_009))
         found = await reader.order(cl_ord_id=1)
         assert (found.ord_status, found.known_since > 1) == ("", True)
@@ -97,8 +80,7 @@ async def test_an_account_without_trades_has_no_executions(market):
 async def test_reads_at_the_same_time_each_ask_all_nodes(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 1, 10_000), cancel(1))
-        served = exchange.nodes[0].machine.inner
-        served.restore(list(served.snapshot()))
+        exchange.restore(exchange.nodes[0])
         exchange.send(order(2, Side.SELL, 1, 10_000))
         found = await asyncio.gather(*(reader.order(cl_ord_id=1) for _ in range(6)))
         assert [each.ord_status for each in found] == ["4"] * 6
@@ -123,42 +105,16 @@ async def test_an_order_is_remembered_when_it_has_ended(market):
         assert (await reader.order(order_id=4)).ord_status == "0"
 
 
-@pytest.mark.parametrize(
-    ("place", "search", "ask", "nothing"),
-    [
-        (market_data, "last_report", lambda reader, number: reader.order(order_id=number), None),
-        (executions, "reports_of_trade", lambda reader, number: reader.parties(number), []),
-    ],
-    ids=["orders", "trades"],
-)
-async def test_what_is_unknown_is_looked_for_one_after_the_other(market, monkeypatch, place, search, ask, nothing):
-    """Each takes a look through the whole history: a thousand at a time would cost a leader its place."""
-    async with market() as (exchange, _), ExchangeReader(exchange.nodes[0].served_at) as reader:
-        node, searching = exchange.nodes[0], []
-
-        def look(_history, number, *_):
-            searching.append(number)
-            while node.read_indexes < 5:  # until all requests have come as far
-                yield
-            assert searching == [number]
-            searching.clear()
-            return nothing
-
-        monkeypatch.setattr(place, search, look)
-        await asyncio.gather(*(ask(reader, number) for number in range(1, 6)))
-        assert not searching
-
-
 async def test_an_order_that_comes_while_it_is_looked_for_is_not_taken_for_replaced(market, monkeypatch):
     async with market() as (exchange, _), ExchangeReader(exchange.nodes[0].served_at) as reader:
-        search = market_data.last_report
+        search = queries.last_report
 
         def search_later(*arguments):
             """As behind other searches."""
             exchange.send(order(1, Side.SELL, 5, 10_000))
             return search(*arguments)
 
-        monkeypatch.setattr(market_data, "last_report", search_later)
+        monkeypatch.setattr(queries, "last_report", search_later)
         told = await reader.order(cl_ord_id=1)
         assert (told.found, told.ord_status, told.known_since) == (False, "", 1)
 
@@ -168,7 +124,7 @@ async def test_a_node_that_has_missed_the_end_of_an_order_leaves_it_to_another_o
         exchange.send(order(1, Side.SELL, 5, 10_000))
         behind = exchange.nodes.pop()
         exchange.send(order(2, Side.BUY, 5, 10_000, account=2))
-        behind.machine.inner.restore(list(exchange.nodes[0].machine.inner.snapshot()))
+        exchange.restore(behind)
         assert [(await reader.order(cl_ord_id=1)).ord_status for _ in range(2)] == ["2", "2"]
 
 
@@ -204,7 +160,7 @@ async def test_the_rejection_of_a_namesake_is_not_taken_for_the_end_of_a_replace
 
 async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
     monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 7)
-    monkeypatch.setattr(Subscribers, "packed_per_slice", 7)
+    monkeypatch.setattr(Subscribers, "read_bytes", 7 * TRADE.size)
     monkeypatch.setattr(price_level_changes, "_MOST_BYTES", 1_000)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 60)))

@@ -22,6 +22,11 @@ def _to_close(request: Any) -> AccessRole:
     return _TRADER if getattr(request, "session_id", 0) else _ADMIN
 
 
+def _to_query(request: Any) -> AccessRole:
+    """Traders read the accounts that they are granted."""
+    return _ADMIN if getattr(request, "all_accounts", False) else _TRADER
+
+
 _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.MarketData": {
         _VIEWER: "Depth Quote Instruments InstrumentStatus Totals",
@@ -32,6 +37,11 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _VIEWER: "Book BookByOrder Trades InstrumentStatus",
         _TRADER: "Reports ManyReports Executions",
         _ADMIN: "Parties",
+    },
+    "matchengine.v1.Journal": {
+        _VIEWER: "Trades Candles Status",
+        _to_query: "Reports Orders",
+        _ADMIN: "Batches Checkpoints Checkpoint",
     },
     "matchengine.v1.OrderEntry": {
         _TRADER: "Submit Stream",

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
 from typing import Final, TypeAlias
 
-from matchengine.exchange.codec import unpack_reports
+from matchengine.exchange.codec import REPORT_BYTES, unpack_report
+from matchengine.exchange.full_reports import unpack_full_report
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType
@@ -18,12 +18,12 @@ from matchengine.testing.simulator.market_operator import SYMBOLS
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.feeds.feed import Span
-from matchengine.venue.feeds.feeds import AccountFeeds, BookFeeds, Feeds, first_behind, has_ended
-from matchengine.venue.feeds.history import AppliedBatch, reports_of
+from matchengine.venue.feeds.feeds import FeedGap, first_behind, has_ended, next_reports, next_steps
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.journal.records import Batch, Step
 
-#: The kind of a feed, and the place of its symbol or the number of its account.
-_Name: TypeAlias = tuple[type[Feeds], int]
+#: Whether a feed is that of a book, and the place of its symbol or the number of its account.
+_Name: TypeAlias = tuple[bool, int]
 
 _SYMBOLS: Final = tuple(symbol.decode() for symbol in SYMBOLS)
 #: Subscribers read once in so many ticks of their node, and at most so many bytes.
@@ -35,7 +35,7 @@ _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 
 
 class FollowedFeeds(Checker):
-    """Each span that a subscriber gets is the next one that the machine without restarts has made."""
+    """Each step that a subscriber gets is the next one that the machine without restarts has made."""
 
     name = "feeds"
 
@@ -43,9 +43,8 @@ class FollowedFeeds(Checker):
         super().__init__(context, seen, oracle)
         self._judge = _Judge()
         self._chance = context.stream("subscribers")
-        self._feeds: dict[SimulatedProcess, dict[type[Feeds], Feeds]] = {}
-        accounts = [_Subscriber(AccountFeeds, number) for number in range(1, context.client_count + 1)]
-        self._subscribers = [*accounts, *(_Subscriber(BookFeeds, place) for place in range(len(SYMBOLS)))]
+        accounts = [_Subscriber((False, number)) for number in range(1, context.client_count + 1)]
+        self._subscribers = [*accounts, *(_Subscriber((True, place)) for place in range(len(SYMBOLS)))]
 
     def applied(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
@@ -59,130 +58,137 @@ class FollowedFeeds(Checker):
             return
         for subscriber in self._subscribers:
             if subscriber.is_lost or (subscriber.process is process and self._chance.happens(_MOVES)):
-                subscriber.leave()
+                subscriber.process = None
             self._read(subscriber, process)
 
     def settled(self, process: SimulatedProcess) -> None:
         """See :class:`Checker`; here, too, every subscriber gets all that there is."""
         for subscriber in self._subscribers:
-            subscriber.leave()
+            subscriber.process = None
             last = self._judge.sequences[subscriber.name]
             # Every instrument that the symbol has had since then is followed to its end.
             while self._read(subscriber, process, to_the_end=True):
                 pass
-            if self._feeds_of(process) is not None and subscriber.sequence != last:
+            if _exchange_of(process) is not None and subscriber.sequence != last:
                 self.broken(f"{process.id} ends {subscriber} at {subscriber.sequence}, not at {last}")
 
     def _read(self, subscriber: _Subscriber, process: SimulatedProcess, *, to_the_end: bool = False) -> bool:
         """Let a subscriber read at this process, if it is there or can go there; True if its instrument has ended."""
-        feeds, exchange = self._feeds_of(process), process.user
-        if feeds is None or not isinstance(exchange, RecordedExchange):
+        exchange = _exchange_of(process)
+        if exchange is None or (subscriber.process is None and not subscriber.go_to(process, exchange.engine)):
             return False
-        if subscriber.process is None and not subscriber.go_to(process, exchange.engine, feeds[subscriber.name[0]]):
-            return False
-        while subscriber.process is process and (spans := subscriber.updates()) != []:
-            if spans is None:
-                self.context.count("gaps in feeds")
+        while subscriber.process is process and (steps := subscriber.updates(exchange)) != []:
+            if isinstance(steps, FeedGap):
+                self._check_gap(subscriber, process, exchange, steps)
                 continue
-            for span in spans:
-                if span.index > self._judge.index:
+            for step in steps:
+                if step.index > self._judge.index:
                     return False  # the process has executed an entry of which the checkers will hear later
-                self._compare(subscriber, process, span)
+                self._compare(subscriber, process, step)
             if not to_the_end:
                 return False
-        has_ended = subscriber.process is process and subscriber.has_ended
+        has_ended = subscriber.process is process and subscriber.has_ended(exchange.engine)
         if has_ended:
             self.context.count("instruments followed to their end")
-            subscriber.leave()
+            subscriber.process = None
         return has_ended
 
-    def _compare(self, subscriber: _Subscriber, process: SimulatedProcess, span: Span) -> None:
-        right = self._judge.spans.get((subscriber.name, subscriber.sequence))
-        if (span.previous, span.sequence, b"".join(span.records)) != (subscriber.sequence, *(right or ())):
-            self.broken(f"{process.id} goes on with {span} in {subscriber} behind {subscriber.sequence}, not {right}")
-        subscriber.sequence = span.sequence
+    def _compare(self, subscriber: _Subscriber, process: SimulatedProcess, step: Step) -> None:
+        right = self._judge.steps.get((subscriber.name, subscriber.sequence))
+        if step != right:
+            self.broken(f"{process.id} goes on with {step} in {subscriber} behind {subscriber.sequence}, not {right}")
+        subscriber.sequence = step.sequence
         self.context.count("spans followed")
 
-    def _feeds_of(self, process: SimulatedProcess) -> dict[type[Feeds], Feeds] | None:
-        """The feeds of a process, up to date; None while they are not, or have no sequences yet."""
-        machine = process.user
-        if not isinstance(machine, RecordedExchange) or not machine.engine.level:
-            return None
-        if process not in self._feeds:
-            self._feeds = {other: feeds for other, feeds in self._feeds.items() if not other.ended}
-            self._feeds[process] = {kind: kind(machine.engine, machine.history) for kind in (AccountFeeds, BookFeeds)}
-        for feeds in self._feeds[process].values():
-            _finish(feeds.catch_up())
-        return self._feeds[process] if len(machine.engine.instruments) > 1 else None
+    def _check_gap(
+        self, subscriber: _Subscriber, process: SimulatedProcess, exchange: RecordedExchange, gap: FeedGap
+    ) -> None:
+        """A subscriber is skipped only over entries of which the journal knows that it lacks them."""
+        skipped = self._judge.steps.get((subscriber.name, subscriber.sequence))
+        if skipped is not None and not gap.complete_since > skipped.time:
+            lacking = exchange.journal.view.gaps
+            self.broken(f"{process.id} skips {skipped} in {subscriber} with {gap}, and its journal lacks {lacking}")
+        subscriber.sequence = gap.sequence
+        self.context.count("gaps in feeds")
+
+
+def _exchange_of(process: SimulatedProcess) -> RecordedExchange | None:
+    """The exchange of a process; None while it cannot be read, or has no sequences or instruments yet."""
+    machine = process.user
+    if not isinstance(machine, RecordedExchange) or not process.replica.machine_is_readable:
+        return None
+    return machine if machine.engine.level and len(machine.engine.instruments) > 1 else None
 
 
 class _Subscriber:
     """Follows one feed at one process after the other."""
 
-    def __init__(self, kind: type[Feeds], number: int) -> None:
-        self.name: _Name = (kind, number)
+    def __init__(self, name: _Name) -> None:
+        self.name = name
+        self._is_book = name[0]
         self.sequence = 0
         self.process: SimulatedProcess | None = None
+        #: Of the account, or of the instrument that it follows at that process.
+        self._number = name[1]
 
     def __str__(self) -> str:
-        kind, number = self.name
-        return f"account {number}" if kind is AccountFeeds else f"book {_SYMBOLS[number]}"
+        return f"book {_SYMBOLS[self.name[1]]}" if self._is_book else f"account {self._number}"
 
     @property
     def is_lost(self) -> bool:
         """Whether its process has ended."""
         return self.process is not None and self.process.ended
 
-    def go_to(self, process: SimulatedProcess, engine: MatchingEngine, feeds: Feeds) -> bool:
-        """Continue at a process, unless that is behind."""
-        number = self._number(engine) if feeds.is_caught_up else None
-        if number is None:
+    def go_to(self, process: SimulatedProcess, engine: MatchingEngine) -> bool:
+        """Continue at a process, unless that is behind, or nothing more will come."""
+        if self._is_book:
+            symbol = _SYMBOLS[self.name[1]]
+            found = first_behind(engine, symbol, self.sequence) or engine.find_instrument(symbol)
+            if found is None or has_ended(engine, found.number, self.sequence):
+                return False
+            self._number = found.number
+        if self._last(engine) < self.sequence:
             return False
-        feed = feeds.follow(number)
-        if feed.sequence < self.sequence:
-            feeds.leave(feed)
-            return False
-        _finish(feeds.reach_back(feed, self.sequence))
-        self.process, self._engine, self._feeds, self._feed = process, engine, feeds, feed
+        self.process = process
         return True
 
-    def _number(self, engine: MatchingEngine) -> int | None:
-        """Of the account, or of the instrument that has what comes next; None if there will be nothing."""
-        kind, number = self.name
-        if kind is AccountFeeds:
-            return number
-        found = first_behind(engine, _SYMBOLS[number], self.sequence) or engine.find_instrument(_SYMBOLS[number])
-        return None if found is None or has_ended(engine, found.number, self.sequence) else found.number
+    def _last(self, engine: MatchingEngine) -> int:
+        return engine.book_sequence(self._number) if self._is_book else engine.account_sequence(self._number)
 
-    @property
-    def has_ended(self) -> bool:
+    def has_ended(self, engine: MatchingEngine) -> bool:
         """Whether it has seen all of an instrument that is delisted."""
-        return self.name[0] is BookFeeds and has_ended(self._engine, self._feed.number, self.sequence)
+        return self._is_book and has_ended(engine, self._number, self.sequence)
 
-    def leave(self) -> None:
-        """Stop following."""
-        if self.process is not None:
-            self.process = None
-            self._feeds.leave(self._feed)
+    def updates(self, exchange: RecordedExchange) -> list[Step] | FeedGap:
+        """The next steps, of which an account has one for each report; or what the process lacks."""
+        last = self._last(exchange.engine)
+        if last <= self.sequence:
+            return []
+        arguments = (self._number, self.sequence, last, _READ_BYTES)
+        if self._is_book:
+            steps = exchange.journal.read(next_steps, *arguments)
+            assert steps is not None
+            return steps
+        found = exchange.journal.read(next_reports, *arguments)
+        assert found is not None
+        return found if isinstance(found, FeedGap) else [*map(_step_of, loops.split(found.records))]
 
-    def updates(self) -> list[Span] | None:
-        """The next spans; None if the process has forgotten them, and then those that it still has follow."""
-        spans = self._feed.since(self.sequence, _READ_BYTES)
-        if spans is None:
-            self.sequence = self._feed.start
-        return spans
+
+def _step_of(record: bytes) -> Step:
+    """A full report as a step.  Below level 7, what it has beyond these fields depends on a node's last restore."""
+    report = unpack_full_report(record)
+    return Step(report.sequence - 1, report.sequence, report.index, report.exchange_time, record[:REPORT_BYTES])
 
 
 class _Judge:
-    """The spans of all feeds, as the records of the exchange without restarts say."""
+    """The steps of all feeds, as the batches of the exchange without restarts say."""
 
     def __init__(self) -> None:
-        self._position = 0
         #: The last entry that was read.
         self.index = 0
         self.sequences = defaultdict[_Name, int](int)
-        #: For each feed and sequence, where the next span ends, and its records.
-        self.spans: dict[tuple[_Name, int], tuple[int, bytes]] = {}
+        #: For each feed and sequence, the next step.
+        self.steps: dict[tuple[_Name, int], Step] = {}
         #: Of each instrument, the place of its symbol.
         self._places: dict[int, int] = {}
 
@@ -190,31 +196,27 @@ class _Judge:
         """Read the new batches."""
         for instrument in exchange.engine.instruments[len(self._places) :]:
             self._places[instrument.number] = _SYMBOLS.index(instrument.symbol)
-        while self._position < exchange.history.end:
-            batch = exchange.history[self._position]
-            if exchange.engine.level:
-                self._add(batch)
-            self.index = batch.index
-            self._position += 1
+        for table in exchange.journal.view.tables:
+            for batch in table.batches(self.index):
+                if batch.level:
+                    self._add(batch)
+        self.index = exchange.index
 
-    def _add(self, batch: AppliedBatch) -> None:
-        counts, records = defaultdict[_Name, int](int), defaultdict[_Name, bytes](bytes)
-        places = self._places
-        for report in (each for chunk, start in reports_of(batch) for each in unpack_reports(chunk[start:])):
+    def _add(self, batch: Batch) -> None:
+        counts, updates = defaultdict[int, int](int), defaultdict[int, bytes](bytes)
+        for record in (each for chunk in batch.reports for each in loops.split(chunk)):
+            report = unpack_report(record)
             if report.exec_type not in _REJECTIONS:
                 if report.instrument:  # not a cancellation of everything that an account has
-                    counts[BookFeeds, places[report.instrument]] += 1
-                counts[AccountFeeds, report.account] += 1
-                records[AccountFeeds, report.account] += report.pack()
+                    counts[report.instrument] += 1
+                self._step((False, report.account), 1, batch, record[:REPORT_BYTES])
         for chunk in batch.updates:
             for update in BOOK_UPDATE.iter_unpack(chunk):
-                records[BookFeeds, places[update[3]]] += BOOK_UPDATE.pack(*update)
-        for name, count in counts.items():
-            end = self.sequences[name] + count
-            self.spans[name, self.sequences[name]] = (end, records[name])
-            self.sequences[name] = end
+                updates[update[3]] += BOOK_UPDATE.pack(*update)
+        for instrument, count in counts.items():
+            self._step((True, self._places[instrument]), count, batch, updates[instrument])
 
-
-def _finish(work: Iterator[None]) -> None:
-    for _ in work:
-        pass
+    def _step(self, name: _Name, count: int, batch: Batch, records: bytes) -> None:
+        previous = self.sequences[name]
+        self.sequences[name] += count
+        self.steps[name, previous] = Step(previous, previous + count, batch.index, batch.time, records)

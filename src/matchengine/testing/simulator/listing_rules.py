@@ -7,21 +7,21 @@ is right is worked out from the log and from earlier reports.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
 from typing import Final, TypeAlias
 
 import msgspec
 
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
+    REPORT_BYTES,
     ReportRecord,
     answer_header,
     batch_header,
     unpack_batch,
     unpack_definition,
     unpack_listed,
-    unpack_reports,
 )
+from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import (
     KIND_INSTRUMENT,
     KIND_RULES,
@@ -35,8 +35,8 @@ from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.util.answers import size_of
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.feeds.history import AppliedBatch
 
 _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 #: Sizes of ticks and lots are compared in units of 10^-18.
@@ -87,7 +87,7 @@ class ListedInstruments(Checker):
             if answer_header(answer).kind == KIND_INSTRUMENT:
                 self._define(process, entry, *unpack_listed(answer))
             else:
-                self._read(process, entry.data, exchange.history[exchange.history.end - 1])
+                self._read(process, entry, exchange)
         if entry.data in self._expected:
             self._compare(process, exchange.engine, self._expected[entry.data])
 
@@ -150,12 +150,15 @@ class ListedInstruments(Checker):
 
     # --- orders ----------------------------------------------------------------------------
 
-    def _read(self, process: SimulatedProcess, data: bytes, batch: AppliedBatch) -> None:
-        """Learn from the reports about a batch, those of orders that ended before it first."""
-        for report in _reports(batch.notices):
+    def _read(self, process: SimulatedProcess, entry: Entry, exchange: RecordedExchange) -> None:
+        """Learn from the reports about the last batch, those of orders that ended before it first."""
+        *_, batch = exchange.journal.view.tables[-1].batches(entry.index - 1)
+        reports: list[ReportRecord] = [each for chunk in batch.reports for each in unpack_full_reports(chunk)]
+        notices = max(size_of(exchange.engine.take_notices()) - ANSWER_HEADER_BYTES, 0) // REPORT_BYTES
+        for report in reports[:notices]:
             self._learn(process, report)
-        reports = list(_reports(batch.answer))
-        begins = _bookings(data, reports)
+        del reports[:notices]
+        begins = _bookings(entry.data, reports)
         for report in reports:
             # Orders may trade within a batch of rules, behind the one that lets positions be booked.
             while begins and report.command >= begins[0][0]:
@@ -185,12 +188,6 @@ class ListedInstruments(Checker):
             self._positions[place] = bought + quantity, bought_amount + quantity * price, sold, sold_amount
         else:
             self._positions[place] = bought, bought_amount, sold + quantity, sold_amount + quantity * price
-
-
-def _reports(chunks: Sequence[bytes]) -> Iterator[ReportRecord]:
-    """The reports in an answer."""
-    for place, chunk in enumerate(chunks):
-        yield from unpack_reports(chunk if place else chunk[ANSWER_HEADER_BYTES:])
 
 
 def _bookings(data: bytes, reports: list[ReportRecord]) -> list[tuple[int, int]]:

@@ -8,11 +8,16 @@ from typing import TYPE_CHECKING, Final
 from matchengine.replication.server.checks import strict
 from matchengine.replication.server.machine import machine_group
 from matchengine.replication.server.sessions import add_sessions
+from matchengine.v1.exchange_pb2_grpc import add_FeedsServicer_to_server
+from matchengine.v1.journal_pb2_grpc import add_JournalServicer_to_server
+from matchengine.venue.server import feeds, journal
 from matchengine.venue.server.batches import check_layout
-from matchengine.venue.server.feeds import add_feeds
+from matchengine.venue.server.journal_pages import JournalPages
+from matchengine.venue.server.journal_upkeep import keep_up
 from matchengine.venue.server.market_data import add_market_data
-from matchengine.venue.server.node_exchange import add_exchange_metrics
+from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of
 from matchengine.venue.server.order_entry import add_order_entry
+from matchengine.venue.server.subscribers import Subscribers
 
 if TYPE_CHECKING:
     import grpc
@@ -23,9 +28,9 @@ _add_exchange_machine: Final = machine_group(check_layout)
 
 
 def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-    """Sessions, Machine, OrderEntry, MarketData and Feeds, for the exchange inside a SessionMachine.
+    """Sessions, Machine, OrderEntry, MarketData, Feeds and Journal, for the exchange inside a SessionMachine.
 
-    An exchange that keeps no history, which is any but a RecordedExchange, has no feeds.
+    An exchange that keeps no journal, which is any but a RecordedExchange, has neither of the last two.
     """
     checked = strict(server)
     if node.config.metrics:
@@ -35,5 +40,16 @@ def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         *_add_exchange_machine(node, checked),
         *add_order_entry(node, checked),
         *add_market_data(node, checked),
-        *add_feeds(node, checked),
+        *_add_feeds_and_journal(node, checked),
     )
+
+
+def _add_feeds_and_journal(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    exchange = recorded_exchange_of(node)
+    if exchange is None:
+        return ()
+    subscribers, pages = Subscribers(node, exchange), JournalPages(node, exchange)
+    add_FeedsServicer_to_server(feeds.FeedsService(subscribers, pages), server)
+    add_JournalServicer_to_server(journal.JournalService(subscribers, pages), server)
+    keep_up(node, exchange.keeper)
+    return feeds.SERVICE, journal.SERVICE

@@ -1,185 +1,155 @@
-"""What clients hear of accounts: reports behind a sequence, in slices."""
+"""What clients hear of an account: the reports behind a sequence, a slice at a time."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
 
-from matchengine.exchange.codec import REPORT_BYTES, client_ids_beside_texts, report_instruments
+from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
-from matchengine.util.answers import pieces
-from matchengine.v1 import exchange_pb2 as pb
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
+from matchengine.exchange.types import Rule
+from matchengine.venue.feeds.feeds import FeedGap, next_reports
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.journal.records import Step
 from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.instrument_status import wire_instrument
-from matchengine.venue.server.node_exchange import engine_of
-from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE, Subscribers
-from matchengine.venue.server.translation import Translator
+from matchengine.venue.server.subscribers import UPDATES_PER_SLICE, Feed, FeedKind, Subscribers
+from matchengine.venue.typed_records import add_full_reports, full_row
 
 if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.replication.host.raft_node import RaftNode
     from matchengine.v1 import exchange_pb2 as pb
-    from matchengine.venue.feeds.feed import Feed, Span
-    from matchengine.venue.feeds.positions import AccountPositions
 
-
-class ReportSource:
-    """Begins the reports of accounts for clients."""
-
-    def __init__(self, node: RaftNode, subscribers: Subscribers) -> None:
-        self.node = node
-        self.subscribers = subscribers
-        self.translator = Translator(node)
-
-    @asynccontextmanager
-    async def begin(self, request: pb.ReportsRequest) -> AsyncIterator[AccountReports]:
-        """The reports that are asked for, behind a linearizable read.
-
-        Raises ForbiddenError for the account of somebody else.
-        """
-        require_account(self.node, request.account, request.trader)
-        accounts = self.subscribers.accounts
-        async with self.subscribers.follow(accounts, request.account) as feed:
-            sequence = feed.sequence
-            if request.HasField("after"):
-                sequence = request.after
-                await self.subscribers.reach_back(accounts, feed, sequence)
-            positions = await self.subscribers.positions(feed, sequence)
-            # The log has gone on meanwhile, perhaps with a revocation.
-            require_account(self.node, request.account, request.trader)
-            yield AccountReports(self, feed, positions, request)
+#: An account with more new reports than this has a program that sends thousands of orders together, and does not wait
+#: for their reports.
+_MOST_TO_TRADE: Final = 512
+#: Where a full report has its instrument and its size, in words of four bytes.
+_INSTRUMENT_WORD: Final = 2
+_SIZE_WORD: Final = SIZE_AT // 4
 
 
 class AccountReports:
-    """The reports of one account for one client, which has heard everything up to the sequence of ``positions``."""
+    """The reports of one account for one client, which has heard everything up to ``sequence``.
 
-    def __init__(
-        self, source: ReportSource, feed: Feed, positions: AccountPositions, request: pb.ReportsRequest
-    ) -> None:
-        self.feed = feed
-        #: Whether the client takes packed reports.
-        self.takes_packed = request.packed
+    It is made behind a linearizable read, and raises ForbiddenError for the account of somebody else.  Fewer than
+    ``least_packed`` reports are typed, unless the client takes full ones.
+    """
+
+    def __init__(self, subscribers: Subscribers, request: pb.ReportsRequest, least_packed: int = 0) -> None:
+        self._subscribers = subscribers
+        self._account = request.account
+        self._is_packed, self._is_full = request.packed, request.packed and request.full
+        self._least_packed = least_packed
         #: For whom a gateway follows the account, or ``""``.
         self.trader = request.trader
-        self._source = source
-        self._positions = positions
-        #: Where the work for the last updates counts.
-        self.share = source.subscribers.share
+        self.require_grant()
+        self.feed: Feed = (FeedKind.ACCOUNT, request.account)
+        self.sequence = request.after if request.HasField("after") else subscribers.sequence_of(self.feed)
+        #: Whether the client has had a response.
+        self.has_begun = False
+        #: Where the work for the last responses counts, and how much of a message they fill.
+        self.share = subscribers.traders_share
+        self.filled = 0.0
 
     @property
-    def sequence(self) -> int:
-        """How far the client has heard."""
-        return self._positions.sequence
+    def unread(self) -> int:
+        """How many reports the client has not heard; below 0 if it is ahead of this node."""
+        return self._subscribers.sequence_of(self.feed) - self.sequence
 
     @property
-    def is_known(self) -> bool:
-        """Whether this node knows the positions at that sequence."""
-        return not self._positions.are_outdated
+    def is_late(self) -> bool:
+        """Whether the client has more to hear than a trader waits for."""
+        return self.unread > _MOST_TO_TRADE
 
     def require_grant(self) -> None:
         """Raise ForbiddenError if the account was revoked."""
-        require_account(self._source.node, self.feed.number, self.trader)
+        require_account(self._subscribers.node, self._account, self.trader)
 
-    def stand(self, response: pb.ReportsResponse, *, gap: bool = False) -> pb.ReportsResponse:
-        """Publish the sequence and the positions there, in ``response``."""
-        self._source.translator.add_positions(response, self._positions)
-        response.gap = gap
-        return response
-
-    async def updates(
-        self, new_response: Callable[[], pb.ReportsResponse], *, is_packed: bool = False
-    ) -> AsyncIterator[pb.ReportsResponse]:
-        """All that is new, in slices; without updates, how the account stands, if that is known.
+    async def next_responses(self, new_response: Callable[[], pb.ReportsResponse]) -> list[pb.ReportsResponse]:
+        """The next slice of reports, or a gap; at first and without reports, a response with the positions.
 
         Raises ForbiddenError if the account was revoked.
         """
-        subscribers, feed = self._source.subscribers, self.feed
-        if self._positions.are_outdated:
-            self._positions = await subscribers.positions(feed, self.sequence)
-        self.share = subscribers.share_of(feed, self.sequence)
-        # After the wait, in which the feed may have got reports from behind a revocation.
+        subscribers, unread = self._subscribers, self.unread
+        self.share = subscribers.share if self.is_late else subscribers.traders_share
+        is_packed = self._is_full or (self._is_packed and unread >= self._least_packed)
+        found, max_bytes, last = None, self._max_bytes(is_packed=is_packed), self.sequence + unread
+        if unread > 0:
+            found = await subscribers.read(self.share, next_reports, self._account, self.sequence, last, max_bytes)
+        # After the wait, in which the journal may have got reports from behind a revocation.
         self.require_grant()
-        spans = feed.since(self.sequence, READ_BYTES)
-        if spans is None:
-            self._positions = await subscribers.positions(feed, feed.start)
-            if self._positions.are_outdated:
-                # The feed has moved on meanwhile.  Where it ends, the positions are always known.
-                self._positions = await subscribers.when_current(
-                    subscribers.accounts, lambda: subscribers.positions_now(feed)
-                )
-        if not spans:
-            if self.is_known:  # otherwise the client is ahead of this node
-                yield self.stand(new_response(), gap=spans is None)
+        if unread < 0:
+            return []
+        responses, self.filled = [], 1 / UPDATES_PER_SLICE
+        with self.share.working():
+            if isinstance(found, FeedGap):
+                self.sequence = found.sequence
+                responses.append(response := self._stand(new_response()))
+                response.gap, response.complete_since = True, found.complete_since
+            elif found is None or not self.has_begun:
+                responses.append(self._stand(new_response()))
+            if isinstance(found, Step):
+                responses.append(response := new_response())
+                self._add(response, found.records, is_packed=is_packed)
+                response.sequence = self.sequence = found.sequence
+                self.filled += len(found.records) / max_bytes
+        self.has_begun = True
+        return responses
+
+    def _max_bytes(self, *, is_packed: bool) -> int:
+        if self._is_full:
+            return self._subscribers.read_bytes
+        # Python takes steps for each of these.
+        return UPDATES_PER_SLICE * MIN_FULL_BYTES * (2 if is_packed else 1)
+
+    def _stand(self, response: pb.ReportsResponse) -> pb.ReportsResponse:
+        """Publish the client's sequence, and the positions of now."""
+        engine = self._subscribers.engine
+        response.sequence = self.sequence
+        for instrument in engine.instruments:
+            number = instrument.number
+            if engine.rule(number, Rule.POSITIONS) and (held := engine.position(self._account, number)) is not None:
+                lots = held.bought - held.sold
+                response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
+        return response
+
+    def _add(self, response: pb.ReportsResponse, records: bytes, *, is_packed: bool) -> None:
+        engine = self._subscribers.engine
+        instruments = _instruments_in(engine, records)
+        if not is_packed:
+            add_full_reports(response.reports, records, instruments)
             return
-        most = subscribers.packed_per_slice if is_packed else UPDATES_PER_SLICE
-        updates = self._pieces(spans, most)
-        while self.sequence < spans[-1].sequence:
-            response, first = new_response(), self.sequence
-            with self.share.working():
-                add = self._filler(response, is_packed=is_packed)
-                for data, span in updates:
-                    add(data, span)
-                    if self.sequence - first >= most:
-                        break
-            response.sequence = self.sequence
-            yield response
-
-    def _pieces(self, spans: list[Span], most: int) -> Iterator[tuple[bytes, Span]]:
-        """The reports that the client has not heard, at most ``most`` at a time."""
-        for span in spans:
-            for data in pieces(span.records, most * REPORT_BYTES, (self.sequence - span.previous) * REPORT_BYTES):
-                yield data, span
-
-    def _filler(self, response: pb.ReportsResponse, *, is_packed: bool) -> Callable[[bytes, Span], None]:
-        """A function that adds the next reports to a response, and takes the positions behind them."""
-        source, positions = self._source, self._positions
-        if is_packed:
-            return ReportPacker(response.packed, engine_of(source.node), self.feed.number, positions).add
-        return partial(source.translator.add_own_reports, response, positions=positions)
+        response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
+        if self._is_full:
+            response.packed.full = records
+        else:
+            _add_parts(response.packed, records, engine)
 
 
-# --- packed reports ------------------------------------------------------------------------
-# The reports of an account as records, with what a client needs to translate them.
-#
-# Rules of this file.  The records come from the account's feed, so they hold neither rejections nor anything of another
-# account.  Python takes no step for a report, unless it has a position or a client id that is a text.
+def _instruments_in(engine: MatchingEngine, records: bytes) -> list[Instrument]:
+    """The instruments that full reports name."""
+    words, numbers, at = memoryview(records).cast("I"), set[int](), 0
+    while at < len(words):
+        numbers.add(words[at + _INSTRUMENT_WORD])
+        at += (words[at + _SIZE_WORD] & 0xFFFF) >> 2
+    return [found for number in sorted(numbers) if (found := engine.instrument(number)) is not None]
 
 
-class ReportPacker:
-    """Fills one message with reports of ``account``; ``positions`` are those before them, and go behind them."""
-
-    def __init__(
-        self, packed: pb.PackedReports, engine: MatchingEngine, account: int, positions: AccountPositions
-    ) -> None:
-        self._packed = packed
-        self._engine = engine
-        self._account = account
-        self._positions = positions
-        self._first = positions.sequence
-        self._instruments = set[int]()
-
-    def add(self, reports: bytes, span: Span) -> None:
-        """Add the next reports, which are from ``span``."""
-        self._packed.parts.add(index=span.index, exchange_time=span.time, records=reports)
-        self._add_instruments(reports)
-        self._add_texts(reports)
-        self._add_positions(reports)
-
-    def _add_instruments(self, reports: bytes) -> None:
-        for number in report_instruments(reports) - self._instruments:
-            self._instruments.add(number)
-            if (instrument := self._engine.instrument(number)) is not None:
-                self._packed.instruments.append(wire_instrument(self._engine, instrument))
-
-    def _add_texts(self, reports: bytes) -> None:
-        account, text, texts = self._account, self._engine.client_ids.text, self._packed.texts
-        for number in client_ids_beside_texts(reports):
-            texts[number] = text(account, number)
-
-    def _add_positions(self, reports: bytes) -> None:
-        before = self._positions.sequence - self._first
-        for place, number, lots in self._positions.take_all(reports):
-            if (instrument := self._engine.instrument(number)) is not None:
-                self._packed.positions[before + place] = format_quantity(instrument, lots)
+def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine) -> None:
+    """Add full reports in the form that has the 88 bytes of each, and their texts and positions beside them."""
+    parts: dict[tuple[int, int], list[bytes]] = {}
+    for place, record in enumerate(loops.split(records)):
+        report = unpack_full_report(record)
+        parts.setdefault((report.index, report.exchange_time), []).append(record[:REPORT_BYTES])
+        has_text = report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT
+        if has_text or report.position is not None:
+            row = full_row(report, engine.instrument(report.instrument))
+            if has_text:
+                packed.texts[row.cl_ord_id], packed.texts[row.orig_cl_ord_id] = row.text_id, row.orig_text_id
+            if row.position:
+                packed.positions[place] = row.position
+    for (index, time), reports in parts.items():
+        packed.parts.add(index=index, exchange_time=time, records=b"".join(reports))

@@ -6,17 +6,15 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Final, Generic, NamedTuple, TypeVar
-from weakref import WeakKeyDictionary
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.feeds.feeds import FeedGap, next_steps
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.venue.feeds.feed import Feed
+    from matchengine.venue.journal.records import Step
     from matchengine.venue.server.subscribers import Subscribers
 
 #: Levels or orders of one side that are read at once, without other work in between; it takes less than a millisecond.
@@ -50,43 +48,48 @@ class BookChanges(ABC, Generic[C, S, R]):
     Each message is made when it is sent, because a large book has thousands of them.
     """
 
-    def __init__(self, node: RaftNode, subscribers: Subscribers) -> None:
-        self._node = node
+    #: Steps of so many bytes are read at a time.
+    _read_bytes: int
+
+    def __init__(self, subscribers: Subscribers) -> None:
         self._subscribers = subscribers
-        self._published: WeakKeyDictionary[Feed, _Published[R]] = WeakKeyDictionary()
+        self._engine = subscribers.engine
+        #: By instrument.
+        self._published: dict[int, _Published[R]] = {}
 
     async def whole(self, instrument: Instrument) -> Iterable[R]:
         """The whole book."""
-        engine = engine_of(self._node)
-        book = await self._subscribers.when_current(
-            self._subscribers.books,
-            lambda: self._read(engine, instrument, self._best(engine, instrument.number, SMALL)),
-        )
+        engine = self._engine
+        with self._subscribers.share.working():
+            book = self._read(engine, instrument, self._best(engine, instrument.number, SMALL))
         if self._size(book.content) >= SMALL:
             # On a thread, while no entry is applied.
-            _, book = await self._node.examine(
+            _, book = await self._subscribers.node.examine(
                 lambda: self._read(engine, instrument, self._best(engine, instrument.number, MAX_INT64))
             )
         return self._responses(instrument, 0, book, whole=True)
 
-    async def since(self, sequence: int, feed: Feed, instrument: Instrument) -> Iterable[R]:
-        """The next changes behind ``sequence``, or the whole book if they are not known or cost more."""
-        published = self._published.get(feed)
+    async def since(self, sequence: int, instrument: Instrument) -> Iterable[R]:
+        """The next changes behind ``sequence``, or the whole book if they are not kept or cost more."""
+        subscribers, engine, number = self._subscribers, self._engine, instrument.number
+        published = self._published.get(number)
         if published is not None and published.previous == sequence:
             return (published.response,)
-        engine = engine_of(self._node)
-
-        def look() -> Reading[C] | None:
-            with self._subscribers.share.working():
-                return self._change(engine, instrument, feed, sequence)
-
-        change = await self._subscribers.when_current(self._subscribers.books, look)
+        steps: list[Step] | FeedGap = []
+        if (last := engine.book_sequence(number)) > sequence:
+            if self._is_far_behind(engine, number, last - sequence):
+                return await self.whole(instrument)
+            steps = await subscribers.read(subscribers.share, next_steps, number, sequence, last, self._read_bytes)
+        if isinstance(steps, FeedGap) or (steps and steps[0].previous != sequence):
+            return await self.whole(instrument)
+        with subscribers.share.working():
+            change = self._change(engine, instrument, steps)
         if change is None:
             return await self.whole(instrument)
         responses = self._responses(instrument, sequence, change, whole=False)
         first = next(responses)
         if first.sequence > sequence and not first.more:
-            self._published[feed] = _Published(sequence, first)
+            self._published[number] = _Published(sequence, first)
         return chain((first,), responses)
 
     def _read(self, engine: MatchingEngine, instrument: Instrument, content: C) -> Reading[C]:
@@ -119,8 +122,12 @@ class BookChanges(ABC, Generic[C, S, R]):
         """The number of levels or orders."""
 
     @abstractmethod
-    def _change(self, engine: MatchingEngine, instrument: Instrument, feed: Feed, sequence: int) -> Reading[C] | None:
-        """What comes behind ``sequence``; None if it is not known, or costs more than the whole book."""
+    def _is_far_behind(self, engine: MatchingEngine, number: int, reports: int) -> bool:
+        """Whether the whole book costs less than the changes of so many reports."""
+
+    @abstractmethod
+    def _change(self, engine: MatchingEngine, instrument: Instrument, steps: list[Step]) -> Reading[C] | None:
+        """What the next steps have changed; None if the whole book has to be sent instead."""
 
     @abstractmethod
     def _checksum(self, engine: MatchingEngine, instrument: Instrument) -> int:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.venue.feeds.history import PhaseChanges
+    from matchengine.venue.feeds.phase_changes import PhaseChanges
 
 #: How often a node looks for changes, in seconds.
 _LOOK_S: Final = 0.25

@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from contextlib import AsyncExitStack, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
 import grpc
 
 from matchengine.errors import ForbiddenError
-from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.account_reports import AccountReports, ReportSource
-from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.server.account_reports import AccountReports
 from matchengine.venue.server.subscribers import QUIET_S, UPDATES_PER_SLICE, Subscribers
 from matchengine.venue.server.work_share import WorkShare
 
 #: The client's next requests wait until the node has carried out these.
 _REQUESTS: Final = 256
-#: Fewer reports of an account are typed in any case: it costs both ends more to describe their instruments.
+#: Fewer reports of an account are typed, unless they are full ones: older clients pay more for their instruments.
 _LEAST_PACKED: Final = 8
 
 
@@ -33,28 +30,21 @@ class ManyReportsStream:
 
     def __init__(
         self,
-        source: ReportSource,
         subscribers: Subscribers,
         context: grpc.aio.ServicerContext[pb.ManyReportsRequest, pb.ManyReportsResponse],
     ) -> None:
-        self._source = source
         self._subscribers = subscribers
         self._context = context
         self._requests = asyncio.Queue[pb.ManyReportsRequest](_REQUESTS)
         #: By the client's numbers, with what has to be done when each ends.
         self._accounts: dict[int, AccountReports] = {}
-        self._endings: dict[int, AsyncExitStack] = {}
-        #: Numbers of accounts of which the client has heard nothing yet, and of those that may have updates.
-        self._new = set[int]()
+        self._endings: dict[int, ExitStack] = {}
+        #: Numbers of accounts that may have something to publish.
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
-        #: The grants by which all accounts were last checked.
-        self._edition = engine_of(source.node).grants.edition
         self._response = pb.ManyReportsResponse()
         #: How much of a message the response fills with its reports, and with the accounts that begin there.
         self._filled = 0.0
-        #: Where the work for the response counts, with the bytes of its packed reports.
-        self._shares = Counter[WorkShare]()
 
     async def run(self) -> None:
         """Serve the client until it ends the stream."""
@@ -69,7 +59,7 @@ class ManyReportsStream:
             raise group.exceptions[0] from None
         finally:
             for number in list(self._accounts):
-                await self._end(number)
+                self._end(number)
                 with suppress(asyncio.CancelledError):  # the others have to end as well
                     await asyncio.sleep(0)
 
@@ -83,30 +73,30 @@ class ManyReportsStream:
             requests = [await self._requests.get()]
             while not self._requests.empty():
                 requests.append(self._requests.get_nowait())
-            await self._source.node.read_index()
+            await self._subscribers.node.read_index()
             for request in requests:
-                await self._end(request.number)
+                self._end(request.number)
                 if request.HasField("begin"):
-                    await self._begin(request.number, request.begin)
+                    await self._subscribers.readable()
+                    self._begin(request.number, request.begin)
                 await asyncio.sleep(0)
 
-    async def _begin(self, number: int, request: pb.ReportsRequest) -> None:
-        ending = AsyncExitStack()
+    def _begin(self, number: int, request: pb.ReportsRequest) -> None:
         try:
-            account = await ending.enter_async_context(self._source.begin(request))
+            account = AccountReports(self._subscribers, request, _LEAST_PACKED)
         except ForbiddenError as error:
             self._refuse(number, request.trader, error)
             return
+        ending = ExitStack()
+        ending.enter_context(self._subscribers.counted())
         ending.enter_context(self._subscribers.listening_to(account.feed, partial(self._wake, number)))
         self._accounts[number], self._endings[number] = account, ending
-        self._new.add(number)
         self._wake(number)
 
-    async def _end(self, number: int) -> None:
+    def _end(self, number: int) -> None:
         if number in self._accounts:
             del self._accounts[number]
-            self._new.discard(number)
-            await self._endings.pop(number).aclose()
+            self._endings.pop(number).close()
 
     def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
         """Report that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
@@ -135,53 +125,50 @@ class ManyReportsStream:
                 await self._context.write(pb.ManyReportsResponse())
 
     async def _send_updates(self) -> None:
+        """Send a slice of each account that has news; first of those whose traders wait for it."""
         changed, self._changed = self._changed, {}
-        edition = engine_of(self._source.node).grants.edition
-        if edition is not self._edition:
-            # An account without updates may have been revoked.
-            self._edition, changed = edition, dict.fromkeys(self._accounts)
-        for number in changed:
-            account = self._accounts.get(number)
-            if account is None:
-                continue  # the client does not follow it any more
-            try:
-                await self._add_account(number, account)
-            except ForbiddenError as error:
-                if self._accounts.get(number) is account:
-                    self._refuse(number, account.trader, error)
-                    await self._end(number)
-        if self._response.parts:
-            await self._send()
+        late = []
+        await self._subscribers.readable()
+        for place, number in enumerate(changed, 1):
+            if (account := self._accounts.get(number)) is not None and account.is_late:
+                late.append(number)
+            else:
+                await self._add(number)
+            if place % UPDATES_PER_SLICE == 0:
+                await asyncio.sleep(0)
+                await self._subscribers.readable()
+        await self._send(self._subscribers.traders_share)
+        for number in late:
+            await self._add(number)
+        await self._send(self._subscribers.share)
 
-    async def _add_account(self, number: int, account: AccountReports) -> None:
-        account.require_grant()
-        if number in self._new and account.is_known:
-            account.stand(self._new_part(number))
-            self._filled += 1 / UPDATES_PER_SLICE
-        self._new.discard(number)
+    async def _add(self, number: int) -> None:
+        """Add the next slice of an account to the response, and send that if it is full."""
+        account = self._accounts.get(number)
+        if account is None:
+            return  # the client does not follow it any more
+        try:
+            account.require_grant()
+            if account.unread <= 0 and account.has_begun:
+                return
+            await account.next_responses(partial(self._new_part, number, account))
+        except ForbiddenError as error:
+            if self._accounts.get(number) is account:
+                self._refuse(number, account.trader, error)
+                self._end(number)
+            return
+        self._filled += account.filled
+        if account.unread > 0:
+            self._wake(number)
         if self._filled >= 1:
-            await self._send()
-        while account.feed.sequence > account.sequence:
-            await self._add_updates(number, account)
+            await self._send(account.share)
 
-    async def _add_updates(self, number: int, account: AccountReports) -> None:
-        is_packed = account.takes_packed and account.feed.sequence - account.sequence >= _LEAST_PACKED
-        async for part in account.updates(partial(self._new_part, number), is_packed=is_packed):
-            packed_bytes = sum([len(each.records) for each in part.packed.parts]) if is_packed else 0
-            self._shares[account.share] += packed_bytes
-            self._filled += len(part.reports) / UPDATES_PER_SLICE
-            self._filled += packed_bytes / REPORT_BYTES / self._subscribers.packed_per_slice
-            if self._filled >= 1:
-                await self._send()
+    def _new_part(self, number: int, account: AccountReports) -> pb.ReportsResponse:
+        # The client may have given the number to another account during a read from the disk.
+        is_followed = self._accounts.get(number) is account
+        return self._response.parts.add(number=number).response if is_followed else pb.ReportsResponse()
 
-    def _new_part(self, number: int) -> pb.ReportsResponse:
-        return self._response.parts.add(number=number).response
-
-    async def _send(self) -> None:
-        response, self._response, self._filled = self._response, pb.ManyReportsResponse(), 0.0
-        shares, self._shares = self._shares, Counter()
-        await self._context.write(response)
-        for share, packed_bytes in shares.items():
-            if packed_bytes:
-                share.count_packed(packed_bytes)
-            await share.wait()
+    async def _send(self, share: WorkShare) -> None:
+        if self._response.parts:
+            response, self._response, self._filled = self._response, pb.ManyReportsResponse(), 0.0
+            await self._subscribers.send(share, self._context.write, response)

@@ -4,28 +4,32 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Final, cast
 
 import grpc
 
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import MAX_INT64, Reason
+from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
-from matchengine.replication.server.pauses import Turns, paced
+from matchengine.replication.server.pauses import Turns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
-from matchengine.venue.feeds.executions import last_report
+from matchengine.venue.journal import queries
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
-from matchengine.venue.server.translation import Translator, wire_order
+from matchengine.venue.server.translation import REPORTS_AT_ONCE, wire_order
+from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
+from matchengine.venue.typed_records import full_row, full_rows
 
 if TYPE_CHECKING:
+    from matchengine.exchange.full_reports import FullReport
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Level, OpenOrder
@@ -36,6 +40,9 @@ MAX_LEVELS: Final = 1000
 MAX_ORDERS: Final = 1000
 #: A book with so many levels is written in less than half a millisecond.
 _FEW_LEVELS: Final = 100
+#: The ``known_since`` of a node that lacks nothing.
+_EVER: Final = 1
+_OPEN: Final = (chr(OrdStatus.NEW), chr(OrdStatus.PARTIALLY_FILLED))
 #: The engine also counts why accepted orders have ended.  These reasons are not rejects.
 _ENDINGS: Final = frozenset((*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND))
 
@@ -48,9 +55,8 @@ class MarketDataService(MarketDataServicer):
         self._statuses = InstrumentStatuses(node)
         #: For long answers, which take up to 20 ms to write.
         self._turns = Turns()
-        #: Held while the history is searched for an order, which takes up to 0.2 s with pauses for other work.  Many
-        #: searches at a time would leave it none.
-        self._searching = asyncio.Lock()
+        #: For orders that have ended.  Their traders wait for the answer.
+        self._share = WorkShare(TRADERS_SHARE)
 
     @unary
     async def Depth(self, request: pb.DepthRequest) -> pb.DepthResponse:
@@ -91,34 +97,43 @@ class MarketDataService(MarketDataServicer):
             order = engine.order(request.account, request.cl_ord_id)
         if order is not None:
             require_order(self._node, order.order_id, order.account, request.trader)
-            return wire_order(engine, order, index)
+            return _open_order(engine, order, self._status(order, index), index)
         return await self._ended(request, engine, index)
 
+    def _status(self, order: OpenOrder, index: int) -> FullReport | None:
+        """The state of an open order as a report, if the exchange records it."""
+        exchange = recorded_exchange_of(self._node)
+        return None if exchange is None else exchange.engine.order_status(order, index)
+
     async def _ended(self, request: pb.OrderRequest, engine: MatchingEngine, index: int) -> pb.OrderResponse:
-        """An order that is not open any more, as far as the history has it."""
+        """An order that is not open any more, as far as the journal has it."""
         exchange = recorded_exchange_of(self._node)
         if exchange is None:
             return pb.OrderResponse(index=index)
-        history = exchange.history
-        # Only batches that lead to the state just read count.  In those from before a restore, and in those that come
-        # while this search waits for its turn, the order may be open.
-        history.forget_if_outdated()
-        end = history.end
-        async with self._searching:
-            last = await paced(last_report(history, request.order_id, request.account, request.cl_ord_id, end))
-        if last is None:
-            return pb.OrderResponse(index=index, known_since=history.since)
-        report = Translator(self._node).report(last)
+        if request.order_id > engine.totals()[1]:
+            return pb.OrderResponse(index=index, known_since=_EVER)
+        query = queries.ReportQuery(account=None, order_id=request.order_id)
+        if not request.order_id:
+            sequence = engine.account_sequence(request.account)
+            query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
+        # Only batches that lead to the state just read count.  In later ones, the order may be open.
+        found = await self._share.on_thread(partial(exchange.journal.read, queries.last_report, query, exchange.index))
+        if not found.rows:
+            return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
+        (report,) = full_rows(found.rows[0], engine.instruments)
         require_order(self._node, report.order_id, report.account, request.trader)
-        if request.cl_ord_id not in (0, report.cl_ord_id):
+        if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.
             return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
+        if report.ord_status in _OPEN:
+            # This node lacks its end.
+            return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
         return pb.OrderResponse(
             order_id=report.order_id,
             account=report.account,
             cl_ord_id=report.cl_ord_id,
             symbol=report.symbol,
-            side=report.side,
+            side=cast("pb.Side", report.side),
             price=report.price,
             leaves_qty=report.leaves_qty,
             cum_qty=report.cum_qty,
@@ -126,6 +141,7 @@ class MarketDataService(MarketDataServicer):
             ord_status=report.ord_status,
             reason=report.reason,
             text_id=report.text_id,
+            last_report=report.message(),
         )
 
     @unary
@@ -135,20 +151,21 @@ class MarketDataService(MarketDataServicer):
         require_account(self._node, request.account, request.trader)
         engine = engine_of(self._node)
 
-        def look() -> tuple[list[OpenOrder], int]:
+        def look() -> tuple[list[tuple[OpenOrder, FullReport | None]], int]:
             # No more than a page: the others would take most of the time, for every page again.
             page = engine.open_orders(request.account, request.after_order_id, MAX_ORDERS + 1)
-            return page, engine.account_sequence(request.account)
+            applied = self._node.applied
+            return [(order, self._status(order, applied)) for order in page], engine.account_sequence(request.account)
 
         index, (found, sequence) = await self._node.examine(look)
+        response = pb.OpenOrdersResponse(more=len(found) > MAX_ORDERS, sequence=sequence, index=index)
+        for place, (order, status) in enumerate(found[:MAX_ORDERS], 1):
+            response.orders.append(_open_order(engine, order, status, index))
+            if place % REPORTS_AT_ONCE == 0:
+                await asyncio.sleep(0)
         # The log has gone on meanwhile, perhaps with a revocation.
         require_account(self._node, request.account, request.trader)
-        return pb.OpenOrdersResponse(
-            orders=[wire_order(engine, order, index) for order in found[:MAX_ORDERS]],
-            more=len(found) > MAX_ORDERS,
-            sequence=sequence,
-            index=index,
-        )
+        return response
 
     @unary
     async def Quote(self, request: pb.QuoteRequest) -> pb.QuoteResponse:
@@ -220,6 +237,13 @@ class MarketDataService(MarketDataServicer):
         index = await self._node.read_index()
         sessions = engine_of(self._node).gateway_sessions.all()
         return pb.GatewaySessionsResponse(sessions=wire_sessions(sessions.items()), index=index)
+
+
+def _open_order(engine: MatchingEngine, order: OpenOrder, status: FullReport | None, index: int) -> pb.OrderResponse:
+    response = wire_order(engine, order, index)
+    if status is not None:
+        response.last_report.CopyFrom(full_row(status, engine.instrument(order.instrument)).message())
+    return response
 
 
 def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:

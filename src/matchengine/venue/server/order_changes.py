@@ -17,7 +17,7 @@ from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.venue.feeds.feed import Feed
+    from matchengine.venue.journal.records import Step
 
 #: Trades that do not change an order in the book: those of an auction, whose two orders are REDUCED, and those with
 #: hidden orders.
@@ -34,23 +34,25 @@ Updates: TypeAlias = tuple[bytes, ...]
 class OrderChanges(BookChanges[Updates, bytes, pb.BookByOrderResponse]):
     """See :class:`BookChanges`."""
 
+    _read_bytes = READ_BYTES
+
     def _best(self, engine: MatchingEngine, number: int, most: int) -> Updates:
         return engine.queue(number, Side.BUY, most) + engine.queue(number, Side.SELL, most)
 
     def _size(self, content: Updates) -> int:
         return sum(map(len, content)) // BOOK_UPDATE.size
 
-    def _change(
-        self, engine: MatchingEngine, instrument: Instrument, feed: Feed, sequence: int
-    ) -> Reading[Updates] | None:
-        spans = feed.since(sequence, READ_BYTES)
-        if spans is None or _has_fewer_orders(engine, instrument.number, feed.sequence - sequence):
-            return None
-        if spans and spans[0].previous != sequence:
-            return None
-        updates = tuple(chunk for span in spans for chunk in span.records)
-        if spans and spans[-1].sequence != feed.sequence:
-            return Reading(spans[-1].sequence, spans[-1].time, updates, None)
+    def _is_far_behind(self, engine: MatchingEngine, number: int, reports: int) -> bool:
+        if reports <= _FEW:
+            return False
+        # The orders of a large book are not counted.
+        bids, asks = engine.depth(number, SMALL)
+        return max(len(bids), len(asks)) < SMALL and sum(orders for *_, orders in (*bids, *asks)) < reports
+
+    def _change(self, engine: MatchingEngine, instrument: Instrument, steps: list[Step]) -> Reading[Updates]:
+        updates = tuple(step.records for step in steps if step.records)
+        if steps and steps[-1].sequence != engine.book_sequence(instrument.number):
+            return Reading(steps[-1].sequence, steps[-1].time, updates, None)
         return self._read(engine, instrument, updates)
 
     def _checksum(self, engine: MatchingEngine, instrument: Instrument) -> int:
@@ -64,14 +66,6 @@ class OrderChanges(BookChanges[Updates, bytes, pb.BookByOrderResponse]):
         response = pb.BookByOrderResponse()
         (_add_orders if whole else _add_updates)(response, instrument, part)
         return response
-
-
-def _has_fewer_orders(engine: MatchingEngine, number: int, count: int) -> bool:
-    """Whether a book has fewer than ``count`` orders; the orders of a large one are not counted."""
-    if count <= _FEW:
-        return False
-    bids, asks = engine.depth(number, SMALL)
-    return max(len(bids), len(asks)) < SMALL and sum(orders for *_, orders in (*bids, *asks)) < count
 
 
 def _add_orders(response: pb.BookByOrderResponse, instrument: Instrument, added: bytes) -> None:

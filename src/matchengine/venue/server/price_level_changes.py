@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from matchengine.exchange.checksum import LEVELS, book_checksum
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.kernel.changed_prices import changed_prices
+from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.queries import Level
 from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
@@ -17,7 +18,7 @@ from matchengine.venue.server.market_data import add_levels
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.venue.feeds.feed import Feed, Span
+    from matchengine.venue.journal.records import Step
 
 #: Changes of more bytes are not read, because the whole book costs less.
 _MOST_BYTES: Final = 1024 * 1024
@@ -32,21 +33,23 @@ BothSides: TypeAlias = tuple[list[Level], list[Level]]
 class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
     """See :class:`BookChanges`."""
 
+    _read_bytes = _MOST_BYTES
+
     def _best(self, engine: MatchingEngine, number: int, most: int) -> BothSides:
         return engine.depth(number, most)
 
     def _size(self, content: BothSides) -> int:
         return sum(map(len, content))
 
-    def _change(
-        self, engine: MatchingEngine, instrument: Instrument, feed: Feed, sequence: int
-    ) -> Reading[BothSides] | None:
-        spans = feed.since(sequence, _MOST_BYTES)
-        if spans is None or sum(span.size for span in spans) > _MOST_BYTES:
+    def _is_far_behind(self, engine: MatchingEngine, number: int, reports: int) -> bool:
+        # A report makes about one update.
+        return reports * BOOK_UPDATE.size > _MOST_BYTES
+
+    def _change(self, engine: MatchingEngine, instrument: Instrument, steps: list[Step]) -> Reading[BothSides] | None:
+        # Levels are sent as they are now, so the steps have to lead there.
+        if steps and steps[-1].sequence != engine.book_sequence(instrument.number):
             return None
-        if spans and (spans[0].previous, spans[-1].sequence) != (sequence, feed.sequence):
-            return None
-        bids, asks = _changed_prices(spans)
+        bids, asks = map(set, changed_prices(b"".join([step.records for step in steps])))
         count = len(bids) + len(asks)
         # Most levels of a busy book come and go: soon more of them have changed than it has.
         if count > _FEW and self._size(engine.depth(instrument.number, count)) < count:
@@ -67,17 +70,6 @@ class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
         response = pb.BookResponse()
         add_levels(response, instrument, *part)
         return response
-
-
-def _changed_prices(spans: list[Span]) -> tuple[set[int], set[int]]:
-    """The prices of the bids and of the asks that occur in the spans."""
-    bids, asks = set[int](), set[int]()
-    for span in spans:
-        for chunk in span.records:
-            more_bids, more_asks = changed_prices(chunk)
-            bids.update(more_bids)
-            asks.update(more_asks)
-    return bids, asks
 
 
 def _levels_at(engine: MatchingEngine, number: int, bids: set[int], asks: set[int]) -> BothSides:

@@ -20,11 +20,9 @@ from matchengine.exchange.codec import (
     REPORT_BYTES,
     Attributes,
     CommandRecord,
-    ReportRecord,
     answer_header,
     exec_types,
     pack_batch,
-    unpack_report,
     unpack_reports,
 )
 from matchengine.exchange.decimals import (
@@ -56,8 +54,6 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import OpenOrder
     from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.venue.feeds.feed import Span
-    from matchengine.venue.feeds.positions import AccountPositions
 
 
 #: FIX's numbers, but for DAY: 0 is the default of a message.
@@ -107,41 +103,12 @@ class Translator:
 
     def add_reports(self, response: pb.SubmitResponse, reports: bytes) -> None:
         """Add packed reports, whole ones, to an answer."""
-        names = _names_in(engine_of(self._node))
+        engine = engine_of(self._node)
+        names = ReportNames(engine.instrument, engine.client_ids.text)
         # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
         add = response.reports.add
         for report in unpack_reports(reports):
             fill_in_report(add(), report, names)
-
-    def add_own_reports(
-        self, response: pb.ReportsResponse, reports: bytes, span: Span, positions: AccountPositions
-    ) -> None:
-        """Add the next packed reports of an account's feed, which are from ``span``; ``positions`` go behind them."""
-        engine = engine_of(self._node)
-        add, index, time, names = response.reports.add, span.index, span.time, _names_in(engine)
-        first = len(response.reports)
-        for report in unpack_reports(reports):
-            fill_in_report(add(index=index, exchange_time=time), report, names)
-        for place, number, lots in positions.take_all(reports):
-            if (instrument := engine.instrument(number)) is not None:
-                response.reports[first + place].position = format_quantity(instrument, lots)
-
-    def add_positions(self, response: pb.ReportsResponse, positions: AccountPositions) -> None:
-        """Publish where a client of an account's feed stands, in a response without reports."""
-        response.sequence = positions.sequence
-        engine = engine_of(self._node)
-        for number, lots in positions.lots.items():
-            instrument = engine.instrument(number)
-            if instrument is not None:
-                response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
-
-    def report(self, report: bytes, positions: AccountPositions | None = None) -> pb.Report:
-        """One packed report, translated; ``positions`` are those before it, and go behind it."""
-        translated, fields, engine = pb.Report(), unpack_report(report), engine_of(self._node)
-        fill_in_report(translated, fields, _names_in(engine))
-        if positions is not None:
-            _fill_in_position(translated, fields, engine, positions)
-        return translated
 
 
 def require_reports(sequence: int, answer: Answer) -> None:
@@ -372,22 +339,6 @@ _COMMANDS: Final[dict[str | None, Callable[[pb.Command, _Batch], CommandRecord]]
 def _small(value: int, limit: int) -> int:
     """The value of an open protobuf enum, or 0 if the record's field cannot hold it; the engine rejects 0."""
     return value if 0 <= value <= limit else 0
-
-
-# --- reports -------------------------------------------------------------------------------
-
-
-def _names_in(engine: MatchingEngine) -> ReportNames:
-    return ReportNames(engine.instrument, engine.client_ids.text)
-
-
-def _fill_in_position(
-    report: pb.Report, fields: ReportRecord, engine: MatchingEngine, positions: AccountPositions
-) -> None:
-    """Add the position behind a trade that was booked."""
-    position = positions.take(fields)
-    if position is not None and (instrument := engine.instrument(fields.instrument)) is not None:
-        report.position = format_quantity(instrument, position)
 
 
 # --- brief answers -------------------------------------------------------------------------

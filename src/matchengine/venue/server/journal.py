@@ -1,0 +1,95 @@
+"""The Journal service: queries of what the exchange has done, and the stream of all its batches, from any node."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from matchengine.errors import ForbiddenError
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.server.checks import require_level
+from matchengine.replication.server.errors import streaming, unary
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.venue.journal import queries
+from matchengine.venue.server.accounts import require_account
+from matchengine.venue.server.drop_copy import send_batches
+from matchengine.venue.server.journal_upkeep import JournalUpkeep
+
+if TYPE_CHECKING:
+    from matchengine.venue.journal.view import View
+    from matchengine.venue.server.journal_pages import JournalPages
+    from matchengine.venue.server.subscribers import Subscribers
+
+SERVICE: Final = "matchengine.v1.Journal"
+
+
+class JournalService(JournalUpkeep):
+    """See ``proto/matchengine/v1/journal.proto``."""
+
+    def __init__(self, subscribers: Subscribers, pages: JournalPages) -> None:
+        super().__init__(subscribers.node, subscribers.exchange.keeper)
+        self._subscribers = subscribers
+        self._pages = pages
+
+    @unary
+    async def Reports(self, request: pb.ReportQuery) -> pb.ReportPage:
+        """Reports about orders."""
+        return await self._reports(request, queries.reports)
+
+    @unary
+    async def Orders(self, request: pb.ReportQuery) -> pb.ReportPage:
+        """The last report about each order."""
+        return await self._reports(request, queries.orders)
+
+    async def _reports(
+        self, request: pb.ReportQuery, reader: Callable[[View, queries.ReportQuery, queries.Paging, int], Any]
+    ) -> pb.ReportPage:
+        if request.all_accounts and request.account:
+            raise InvalidArgumentError(f"account: {request.account}, with all_accounts; give only one of the two")
+        index = await self._read_index()
+        self._require_grant(request)
+        page = await self._pages.reports(request, reader)
+        # The log has gone on meanwhile, perhaps with a revocation.
+        self._require_grant(request)
+        page.index = index
+        return page
+
+    def _require_grant(self, request: pb.ReportQuery) -> None:
+        if not request.all_accounts:
+            require_account(self._node, request.account, request.trader)
+        elif request.trader:
+            # The caller's own role was checked before the call began.
+            raise ForbiddenError("all_accounts: this is for administrators, and the request names a trader")
+
+    @unary
+    async def Trades(self, request: pb.TradeQuery) -> pb.TradePage:
+        """The trades of a symbol."""
+        index = await self._read_index()
+        page = await self._pages.trades(request)
+        page.index = index
+        return page
+
+    @unary
+    async def Candles(self, request: pb.CandleQuery) -> pb.CandlePage:
+        """The trades of a symbol, added up by intervals."""
+        index = await self._read_index()
+        page = await self._pages.candles(request)
+        page.index = index
+        return page
+
+    async def _read_index(self) -> int:
+        # Below this level reports have no sequences, by which the journal finds them.
+        await require_level(self._node, "queries of the journal", machine=1)
+        return await self._node.read_index()
+
+    @streaming
+    async def Batches(self, request: pb.BatchesRequest, send: Callable[[pb.BatchesResponse], Awaitable[None]]) -> None:
+        """Everything, in the order of the log."""
+        has_end = request.HasField("until")
+        if has_end and request.until < request.after:
+            raise InvalidArgumentError(f"until: {request.until} is below after, {request.after}")
+        # What has been applied is final, so a node can copy it from another one while nobody leads.
+        if not has_end or request.until > self._node.applied:
+            await self._node.read_index()
+        with self._subscribers.counted():
+            await send_batches(self._subscribers, request, send)

@@ -1,0 +1,231 @@
+"""Queries of the journal: from their messages to the store's, and from its packed rows to pages."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from itertools import groupby
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
+
+from matchengine.errors import InputError, RefusedError
+from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.decimals import format_units
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.server.checks import require_at_most
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.venue.journal import queries
+from matchengine.venue.server.market_data import find_definition
+from matchengine.venue.server.translation import REPORTS_AT_ONCE
+from matchengine.venue.server.work_share import WorkShare
+from matchengine.venue.typed_records import add_full_reports, add_trades, trade_rows
+
+if TYPE_CHECKING:
+    from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
+
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.v1.exchange_pb2 import Report
+    from matchengine.venue.exchange_machine import RecordedExchange
+    from matchengine.venue.journal.view import View
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+#: Rows in a page if the request does not say; and at most, which are about 2 MB.
+_USUAL_ROWS: Final = 1000
+MAX_ROWS: Final = 10_000
+_SECOND_NS: Final = 10**9
+#: A token begins with the identity of the cluster, in hexadecimal digits.
+_NO_CLUSTER: Final = b"0" * 16
+
+
+def page_limit(limit: int, unit: str) -> int:
+    """The number of rows that a request asks for; InvalidArgumentError for too many."""
+    require_at_most("limit", limit, MAX_ROWS, unit)
+    return limit or _USUAL_ROWS
+
+
+class JournalPages:
+    """Answers queries, one at a time and on a thread.  Each is called behind a linearizable read."""
+
+    def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
+        self._node = node
+        self._exchange = exchange
+        self._engine = exchange.engine
+        self._share = WorkShare()
+
+    async def read(self, reader: Callable[Concatenate[View, P], R], *arguments: P.args, **options: P.kwargs) -> R:
+        """See :meth:`Journal.read`."""
+        try:
+            return await self._share.on_thread(lambda: self._exchange.journal.read(reader, *arguments, **options))
+        except InputError as error:
+            raise InvalidArgumentError(str(error)) from None
+
+    async def add_reports(self, reports: RepeatedCompositeFieldContainer[Report], rows: Sequence[bytes]) -> None:
+        """Add full reports to a message."""
+        instruments = self._engine.instruments
+        await self._translate(rows, lambda some: add_full_reports(reports, b"".join(some), instruments))
+
+    async def _translate(self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
+        """Call ``add`` with some rows at a time, and let the node do other work in between."""
+        for start in range(0, len(rows), REPORTS_AT_ONCE):
+            await self._share.wait()
+            with self._share.working():
+                add(rows[start : start + REPORTS_AT_ONCE])
+            await asyncio.sleep(0)
+
+    # --- reports and orders ----------------------------------------------------------------
+
+    async def reports(
+        self, request: pb.ReportQuery, reader: Callable[[View, queries.ReportQuery, queries.Paging, int], Any]
+    ) -> pb.ReportPage:
+        """The page that ``reader`` finds, which is that of reports or of orders."""
+        _check_times(request)
+        query = queries.ReportQuery(
+            account=None if request.all_accounts else request.account,
+            sequence=None if request.all_accounts else self._engine.account_sequence(request.account),
+            instruments=self._instruments(request.symbol) if request.symbol else None,
+            from_time=request.from_time,
+            to_time=request.to_time,
+            order_id=request.order_id,
+            cl_ord_id=_cl_ord_id(request.client_id),
+            first_order_id=request.first_order_id,
+            first_trade_id=request.first_trade_id,
+            executions=request.executions,
+        )
+        _, orders, trades = self._engine.totals()
+        found = await self.read(reader, query, self._paging(request.paging), self._exchange.index)
+        # Nothing is lacking of an order or a trade that is yet to come.
+        if max(query.order_id, query.first_order_id) > orders or query.first_trade_id > trades:
+            found.complete_since = 0
+        page = pb.ReportPage(**self._ends(found))
+        await self.add_reports(page.reports, found.rows)
+        return page
+
+    # --- trades and candles ----------------------------------------------------------------
+
+    async def trades(self, request: pb.TradeQuery) -> pb.TradePage:
+        """A page of trades, each in the ticks and lots of its time."""
+        instruments = self._instruments(request.symbol)
+        found = await self._read_trades(request, request.first_trade_id, queries.trades)
+        page = pb.TradePage(**self._ends(found))
+
+        def add(rows: Sequence[tuple[int, bytes]]) -> None:
+            for number, trades in groupby(rows, lambda row: row[0]):
+                add_trades(page, trade_rows(b"".join([trade for _, trade in trades]), instruments[number]))
+
+        await self._translate(found.rows, add)
+        return page
+
+    async def candles(self, request: pb.CandleQuery) -> pb.CandlePage:
+        """A page of candles."""
+        if request.interval <= 0 or request.interval % _SECOND_NS:
+            raise InvalidArgumentError(f"interval: {request.interval} ns are not a whole number of seconds, from 1 on")
+        instruments = self._instruments(request.symbol)
+        found = await self._read_trades(request, 0, queries.candles, interval=request.interval, origin=request.origin)
+        page = pb.CandlePage(**self._ends(found))
+        intervals = [[*parts] for _, parts in groupby(found.rows, attrgetter("time"))]
+        await self._translate(intervals, lambda some: page.candles.extend(_candle(each, instruments) for each in some))
+        return page
+
+    async def _read_trades(
+        self,
+        request: pb.TradeQuery | pb.CandleQuery,
+        first_trade_id: int,
+        reader: Callable[..., queries.Page[R]],
+        **options: int,
+    ) -> queries.Page[R]:
+        _check_times(request)
+        numbers = [*self._instruments(request.symbol)]
+        query = queries.TradeQuery(
+            instruments=numbers,
+            sequence=self._engine.book_sequence(numbers[-1]),
+            from_time=request.from_time,
+            to_time=request.to_time,
+            first_trade_id=first_trade_id,
+        )
+        trades = self._engine.totals()[2]
+        found = await self.read(reader, query, self._paging(request.paging), self._exchange.index, **options)
+        if first_trade_id > trades:
+            found.complete_since = 0
+        return found
+
+    # --- what all queries have -------------------------------------------------------------
+
+    def _instruments(self, symbol: str) -> dict[int, Instrument]:
+        """All that have had a symbol, in their order; NotFoundError if there is none."""
+        find_definition(self._engine, symbol)
+        return {each.number: each for each in self._engine.instruments if each.symbol == symbol}
+
+    def _paging(self, paging: pb.Paging) -> queries.Paging:
+        cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]
+        if paging.after and not (after and cluster.isalnum()):
+            raise InvalidArgumentError(f"after: {len(paging.after)} bytes are not the field next of a page")
+        # A cluster gets its identity with a feature level, and its positions go on.
+        if cluster not in (b"", _NO_CLUSTER, self._cluster):
+            raise RefusedError(
+                f"after: this is a position in cluster {cluster.decode()}, and the node is of cluster "
+                f"{self._node.cluster_id or 'without an identity'}; begin again without it"
+            )
+        return queries.Paging(page_limit(paging.limit, "rows"), after, paging.newest)
+
+    def _ends(self, page: queries.Page[Any]) -> dict[str, Any]:
+        """The fields that all pages have."""
+        token = self._cluster + page.next if page.next else b""
+        return {"next": token, "more": page.more, "complete_since": page.complete_since}
+
+    @property
+    def _cluster(self) -> bytes:
+        return self._node.cluster_id.encode() or _NO_CLUSTER
+
+
+def _check_times(request: pb.ReportQuery | pb.TradeQuery | pb.CandleQuery) -> None:
+    for field, time in (("from_time", request.from_time), ("to_time", request.to_time)):
+        if time < 0:
+            raise InvalidArgumentError(f"{field}: {time} is below 0; times are nanoseconds since the epoch")
+    if 0 < request.to_time < request.from_time:
+        raise InvalidArgumentError(f"to_time: {request.to_time} is before from_time, {request.from_time}")
+
+
+def _cl_ord_id(client_id: str) -> int:
+    number = number_of(client_id) if client_id else 0
+    if client_id and not number:
+        rule = f"a number above 0, or 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
+        raise InvalidArgumentError(f"client_id: {client_id[: MAX_TEXT_ID + 1]!r} is not {rule}")
+    return number
+
+
+def _candle(parts: list[queries.Candle], instruments: dict[int, Instrument]) -> pb.Candle:
+    """The candle of an interval, from those of the instruments that the symbol had in it, in their order."""
+    prices = max(instruments[part.instrument].price_decimals for part in parts)
+    quantities = max(instruments[part.instrument].quantity_decimals for part in parts)
+
+    def in_common_units() -> Iterator[queries.Candle]:
+        for part in parts:
+            instrument = instruments[part.instrument]
+            tick = instrument.tick_size * 10 ** (prices - instrument.price_decimals)
+            lot = instrument.lot_size * 10 ** (quantities - instrument.quantity_decimals)
+            yield queries.Candle(
+                part.instrument, part.time, part.open * tick, part.high * tick, part.low * tick, part.close * tick,
+                part.trades, part.first_trade_id, part.last_trade_id, part.volume * lot, part.notional * tick * lot,
+                part.taker_buy_volume * lot, part.taker_buy_notional * tick * lot,
+            )  # fmt: skip
+
+    whole, *later = in_common_units()
+    for part in later:
+        whole.add(part)
+    return pb.Candle(
+        time=whole.time,
+        open=format_units(whole.open, prices),
+        high=format_units(whole.high, prices),
+        low=format_units(whole.low, prices),
+        close=format_units(whole.close, prices),
+        volume=format_units(whole.volume, quantities),
+        notional=format_units(whole.notional, prices + quantities),
+        trades=whole.trades,
+        first_trade_id=whole.first_trade_id,
+        last_trade_id=whole.last_trade_id,
+        taker_buy_volume=format_units(whole.taker_buy_volume, quantities),
+        taker_buy_notional=format_units(whole.taker_buy_notional, prices + quantities),
+    )
