@@ -69,6 +69,7 @@ for _name, _place in {
     "demo": "demo:demo",
     "market": "market:market",
     "archive": "archive:archive",
+    "export": "export:app",
     "fix": "fix:fix",
     "fix-session": "fix_session:app",
     "replay": "replay:replay",

@@ -1,0 +1,107 @@
+"""Follows the journal in portions that are worth a write, and finds where an export goes on.
+
+Rules of this file.  A position is a log index of one cluster.  A target stores it together with the rows that lead to
+it, and portions are whole log entries, so an export that goes on from its stored position has each row once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import GapError
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.reader import ExchangeReader
+
+#: A portion is handed on when it has so many packed bytes, or is so old.
+_PORTION_BYTES: Final = 8 * 2**20
+_PORTION_S: Final = 0.2
+#: What a batch costs in memory beside its records, roughly.
+_BATCH_BYTES: Final = 200
+
+
+class ExportPosition(msgspec.Struct, frozen=True):
+    """How far an export is: up to the log ``index`` of ``cluster``.  ``time`` is that of its last report, or 0."""
+
+    cluster: str = ""
+    index: int = 0
+    time: int = 0
+
+
+async def last_index(reader: ExchangeReader) -> int:
+    """A log index up to which everything lies that has been acknowledged."""
+    return (await reader.instruments()).index
+
+
+async def portions(stream: AsyncGenerator[LogEntries]) -> AsyncGenerator[LogEntries]:
+    """The elements of a drop copy, joined to fewer; a gap stays one of its own.  It closes the stream."""
+    loop = asyncio.get_running_loop()
+    parts: list[LogEntries] = []
+    size, due_s = 0, 0.0
+    async with aclosing(stream):
+        # A task, because a timeout around the read would end the stream.
+        coming = asyncio.ensure_future(anext(stream, None))
+        try:
+            while True:
+                await asyncio.wait([coming], timeout=due_s - loop.time() if parts else None)
+                if coming.done():
+                    if (entries := coming.result()) is None:
+                        break
+                    coming = asyncio.ensure_future(anext(stream, None))
+                    if entries.complete_since:
+                        if parts:
+                            yield _joined(parts)
+                        parts, size = [], 0
+                        yield entries
+                        continue
+                    due_s = due_s if parts else loop.time() + _PORTION_S
+                    parts.append(entries)
+                    size += sum(batch.ByteSize() + _BATCH_BYTES for batch in entries.batches)
+                if size >= _PORTION_BYTES or loop.time() >= due_s:
+                    yield _joined(parts)
+                    parts, size = [], 0
+            if parts:
+                yield _joined(parts)
+        finally:
+            coming.cancel()
+            await asyncio.gather(coming, return_exceptions=True)
+
+
+def _joined(parts: list[LogEntries]) -> LogEntries:
+    batches = [batch for part in parts for batch in part.batches]
+    return LogEntries(parts[0].after, parts[-1].index, batches, parts[-1].instruments)
+
+
+async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bool:
+    """Whether the reader's cluster is the one of a position that names none, as before a ``cluster upgrade``.
+
+    A cluster that was restored from a backup gets an identity, too, but lacks the reports that came after the backup.
+    """
+    if await last_index(reader) < position.index:
+        return False
+    if not position.time:
+        return True
+    try:
+        page = await reader.past_reports(all_accounts=True, since=position.time, until=position.time + 1, limit=1)
+    except GapError:
+        return True  # nothing is left to compare; if more than that report is gone, the drop copy tells
+    return bool(page.reports)
+
+
+async def index_behind(reader: ExchangeReader, position: ExportPosition) -> int:
+    """The log index before the first report that is later than a position in another cluster.
+
+    A restored cluster shares its beginning with the lost one, and an export of that one goes on here.  If the nodes do
+    not keep that time, it is an index within what they lack, so that a drop copy from there tells of the gap.
+    """
+    end = await last_index(reader)
+    try:
+        page = await reader.past_reports(all_accounts=True, since=position.time + 1, limit=1)
+    except GapError:
+        statuses = (await reader.journal_status()).values()
+        return max(0, min(position.index, *(status.complete_after - 1 for status in statuses)))
+    return page.reports[0].index - 1 if page.reports else end

@@ -1,0 +1,228 @@
+"""The tables of an export in PostgreSQL; docs/data.md describes them.
+
+Rules of this file.  Every change is one transaction, which locks the position, finds it where the exporter has read it,
+and moves it.  So rows arrive once, also if a commit is not answered or another exporter writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Iterator, Sequence
+from contextlib import asynccontextmanager
+from typing import Any, Final, Literal
+
+import msgspec
+from psycopg import AsyncConnection, sql
+
+from matchengine.errors import DataDirError
+from matchengine.export.following import ExportPosition
+from matchengine.export.rows import ALL_REPORT_COLUMNS, ALL_TRADE_COLUMNS, report_slices, trade_slices
+from matchengine.venue.client.columns import Column, Kind
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.typed_records import ReportRow
+
+SCHEMA_VERSION: Final = 1
+
+_ORDER: Final = (
+    "time log_index account symbol side order_id cl_ord_id text_id ord_status price order_qty leaves_qty cum_qty "
+    "cum_notional avg_px"
+)
+_ATTRIBUTES: Final = (
+    "ord_type time_in_force expire_time stop_price trail display_quantity min_quantity post_only self_trade peg "
+    "peg_offset floating partner"
+)
+#: Each column is named here, so that one more in frames does not change the schema.
+_TABLES: Final = {
+    table: [columns[name] for name in names.split()]
+    for table, columns, names in (
+        ("orders", ALL_REPORT_COLUMNS, f"{_ORDER} reason entry_time {_ATTRIBUTES}"),
+        ("executions", ALL_REPORT_COLUMNS, f"{_ORDER} sequence trade_id last_px last_qty liquidity fee position"),
+        ("trades", ALL_TRADE_COLUMNS, "time log_index symbol trade_id price quantity taker"),
+    )
+}
+_TYPES: Final = {
+    Kind.TIME: "bigint",
+    Kind.ID: "numeric(20)",
+    Kind.ACCOUNT: "bigint",
+    Kind.DECIMAL: "numeric",
+    Kind.WORD: "text",
+    Kind.TEXT: "text",
+    Kind.FLAG: "boolean",
+}
+#: Only this way to a timestamptz is both exact and immutable, as a generated column has to be.
+_TIMESTAMP: Final = "(timestamp 'epoch' + {}_ns / 1000 * interval '1 microsecond') AT TIME ZONE 'UTC'"
+_KEYS_AND_POSITION: Final = """
+ALTER TABLE orders ADD PRIMARY KEY (order_id, generation);
+CREATE INDEX ON orders (account, entry_time);
+CREATE INDEX ON orders (account, cl_ord_id);
+CREATE INDEX ON orders (account, text_id) WHERE text_id IS NOT NULL;
+ALTER TABLE executions ADD PRIMARY KEY (trade_id, side, generation);
+CREATE INDEX ON executions (account, time);
+CREATE INDEX ON executions (order_id);
+CREATE INDEX ON executions USING brin (time);
+ALTER TABLE trades ADD PRIMARY KEY (trade_id, generation);
+CREATE INDEX ON trades (symbol, time);
+CREATE INDEX ON trades USING brin (time);
+CREATE TABLE export_position (
+    schema_version integer PRIMARY KEY, generation integer NOT NULL, cluster text NOT NULL,
+    log_index bigint NOT NULL, time_ns bigint NOT NULL, written_at timestamptz NOT NULL DEFAULT now()
+);
+CREATE TABLE export_breaks (
+    kind text NOT NULL, generation integer NOT NULL, cluster text NOT NULL, after_index bigint NOT NULL,
+    next_cluster text NOT NULL, next_after_index bigint NOT NULL, complete_since_ns bigint,
+    written_at timestamptz NOT NULL DEFAULT now(), written_by text NOT NULL DEFAULT current_user
+);
+"""
+
+
+class PositionMovedError(Exception):
+    """Another exporter has written since this one read the position; nothing was changed."""
+
+
+class WrittenRows(msgspec.Struct):
+    """How many rows were written into each table; an order counts whenever its row changes."""
+
+    orders: int = 0
+    executions: int = 0
+    trades: int = 0
+
+
+class PostgresTables:
+    """The tables in ``schema``, through a connection with autocommit.  Methods raise the errors of psycopg.
+
+    ``generation`` counts the clusters whose rows they have, because a restored cluster gives ids a second time.
+    """
+
+    def __init__(self, connection: AsyncConnection, schema: str) -> None:
+        self.position = ExportPosition()
+        self.generation = 1
+        self._connection = connection
+        self._schema = schema
+
+    async def open(self) -> None:
+        """Create the tables unless they are there, and read the position; DataDirError for a newer schema."""
+        async with self._transaction():
+            # Two exporters may begin at the same time.
+            await self._connection.execute("SELECT pg_advisory_xact_lock(hashtext(%s))", [self._schema])
+            found = await self._connection.execute("SELECT current_schema(), to_regclass('export_position')")
+            schema, table = await found.fetchone() or (None, None)
+            if schema is None:
+                await self._connection.execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
+            if table is None:
+                await self._connection.execute("".join(_definitions()) + _KEYS_AND_POSITION)
+                await self._connection.execute("INSERT INTO export_position VALUES (%s, 1, '', 0, 0)", [SCHEMA_VERSION])
+            self.generation, self.position = await self._lock_position()
+
+    async def add(self, entries: LogEntries, cluster: str) -> WrittenRows:
+        """Write the rows of the entries that follow the position."""
+        written, time = WrittenRows(), self.position.time
+        async with self._change():
+            for reports in report_slices(entries):
+                # Rejections have no sequence, and change no order.
+                accepted = [report for report in reports if report.sequence]
+                time = accepted[-1].exchange_time if accepted else time
+                if orders := {report.order_id: report for report in accepted if report.order_id}:
+                    written.orders += await self._merge_orders([*orders.values()])
+                if fills := [report for report in accepted if report.exec_type == "F"]:
+                    written.executions += await self._copy("executions", fills)
+            for trades in trade_slices(entries):
+                written.trades += await self._copy("trades", trades)
+            await self._move(ExportPosition(cluster, entries.index, time))
+        return written
+
+    async def skip(self, kind: Literal["start", "gap", "cluster"], to: ExportPosition, complete_since: int = 0) -> None:
+        """Go on at another position, and record that.  Another cluster begins a generation."""
+        async with self._change():
+            await self._connection.execute(
+                "INSERT INTO export_breaks VALUES (%s, %s, %s, %s, %s, %s, %s)",
+                [
+                    kind,
+                    self.generation,
+                    self.position.cluster,
+                    self.position.index,
+                    to.cluster,
+                    to.index,
+                    complete_since or None,
+                ],
+            )
+            self.generation += kind == "cluster"
+            await self._move(to)
+
+    @asynccontextmanager
+    async def _transaction(self) -> AsyncGenerator[None]:
+        async with self._connection.transaction():
+            # An exporter that hangs or is cut off must not keep the position locked.
+            settings = "SET LOCAL search_path = {}; SET LOCAL idle_in_transaction_session_timeout = '60s'"
+            await self._connection.execute(sql.SQL(settings).format(sql.Identifier(self._schema)))
+            yield
+
+    @asynccontextmanager
+    async def _change(self) -> AsyncGenerator[None]:
+        """A transaction from the known position on.  After any error, only :meth:`open` tells where that is."""
+        async with self._transaction():
+            if await self._lock_position() != (self.generation, self.position):
+                raise PositionMovedError
+            yield
+
+    async def _lock_position(self) -> tuple[int, ExportPosition]:
+        # The other columns may be different ones in another version.
+        found = await self._connection.execute("SELECT schema_version, to_json(p) FROM export_position p FOR UPDATE")
+        version, row = await found.fetchone() or (None, {})
+        if version != SCHEMA_VERSION:
+            state = "is empty" if version is None else f"has schema version {version}"
+            raise DataDirError(
+                f"{self._schema}.export_position {state}, but this matchengine writes version {SCHEMA_VERSION}; "
+                "use the matchengine that has written it, or another --schema"
+            )
+        return row["generation"], ExportPosition(row["cluster"], row["log_index"], row["time_ns"])
+
+    async def _move(self, position: ExportPosition) -> None:
+        await self._connection.execute(
+            "UPDATE export_position SET written_at = now(), "
+            "generation = %s, cluster = %s, log_index = %s, time_ns = %s",
+            [self.generation, position.cluster, position.index, position.time],
+        )
+        self.position = position
+
+    async def _copy(self, table: str, rows: Sequence[Any], into: str = "") -> int:
+        """Add rows to a table, or to another one with its columns."""
+        values = [[self.generation] * len(rows), *(column.values(rows) for column in _TABLES[table])]
+        statement = f"COPY {into or table} ({', '.join(_written(table))}) FROM STDIN"
+        async with self._connection.cursor() as cursor, cursor.copy(statement) as copy:
+            for row in zip(*values, strict=True):
+                await copy.write_row(row)
+        return len(rows)
+
+    async def _merge_orders(self, reports: Sequence[ReportRow]) -> int:
+        """COPY cannot replace rows, so they pass through a table of this session."""
+        names = ", ".join(_written("orders"))
+        await self._connection.execute(
+            "CREATE TEMPORARY TABLE IF NOT EXISTS changed_orders ON COMMIT DELETE ROWS "  # noqa: S608 - our own names
+            f"AS SELECT {names} FROM orders WITH NO DATA"
+        )
+        await self._copy("orders", reports, into="changed_orders")
+        changes = ", ".join(f"{name} = excluded.{name}" for name in _written("orders"))
+        await self._connection.execute(
+            "WITH changed AS (DELETE FROM changed_orders RETURNING *) "  # noqa: S608 - as above
+            f"INSERT INTO orders ({names}) TABLE changed ON CONFLICT (order_id, generation) DO UPDATE SET {changes}"
+        )
+        return len(reports)
+
+
+def _written(table: str) -> list[str]:
+    """The names of the columns that are not generated."""
+    return ["generation", *map(_name, _TABLES[table])]
+
+
+def _name(column: Column) -> str:
+    """A timestamptz has only microseconds, so a time is written as a number, and the timestamptz is made of that."""
+    return f"{column.name}_ns" if column.kind is Kind.TIME else column.name
+
+
+def _definitions() -> Iterator[str]:
+    for table, columns in _TABLES.items():
+        times = (column.name for column in columns if column.kind is Kind.TIME)
+        definitions = [
+            *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
+            *(f"{_name(column)} {_TYPES[column.kind]}" for column in columns),
+        ]
+        yield f"CREATE TABLE {table} ({', '.join(definitions)}, generation integer NOT NULL);\n"

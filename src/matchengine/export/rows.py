@@ -1,0 +1,107 @@
+"""Log entries as rows, and the columns that all targets make of them.
+
+Rules of this file.  Rows come in slices of bounded size, because one log entry may have millions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.types import Side, UpdateAction
+from matchengine.v1.journal_pb2 import JournalBatch
+from matchengine.venue.client.columns import REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.typed_records import ReportRow, full_rows
+
+#: Packed bytes.  As objects, they take about ten times as much.
+_SLICE_BYTES: Final = 2 * 2**20
+_TRADES: Final = frozenset(map(int, (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN)))
+_CHANGES: Final = {
+    int(action): action.name.lower()
+    for action in (UpdateAction.ADDED, UpdateAction.DELETED, UpdateAction.TRADED, UpdateAction.REDUCED)
+}
+_CROSSED: Final = int(UpdateAction.CROSSED)
+_BOTH_SIDES: Final = Side.BUY + Side.SELL
+
+
+class UpdateRow(msgspec.Struct, gc=False):
+    """A book update with decimal strings; ``side`` is that of the order that was in the book."""
+
+    exchange_time: int
+    index: int
+    symbol: str
+    action: int
+    side: int
+    order_id: int
+    price: str
+    quantity: str
+    trade_id: int
+
+    @property
+    def taker_side(self) -> int:
+        """The side of the order that came last; 0 in an auction."""
+        return 0 if self.action == _CROSSED else _BOTH_SIDES - self.side
+
+
+_PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", Kind.ID, attrgetter("index"))}
+ALL_REPORT_COLUMNS: Final = {**_PLACE, **REPORT_COLUMNS}
+ALL_TRADE_COLUMNS: Final = {**_PLACE, "symbol": REPORT_COLUMNS["symbol"], **TRADE_COLUMNS}
+ALL_BOOK_COLUMNS: Final = {
+    **_PLACE,
+    "symbol": REPORT_COLUMNS["symbol"],
+    "action": Column("action", Kind.WORD, lambda update: _CHANGES[update.action]),
+    **{name: REPORT_COLUMNS[name] for name in ("side", "order_id")},
+    **{name: TRADE_COLUMNS[name] for name in ("price", "quantity", "trade_id")},
+}
+
+
+def report_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
+    """The reports of all accounts, with rejections."""
+    for batches in _slices(entries, "reports"):
+        yield full_rows(b"".join([batch.reports for batch in batches]), entries.instruments.values())
+
+
+def trade_slices(entries: LogEntries) -> Iterator[list[UpdateRow]]:
+    """The trades of all instruments."""
+    return _update_slices(entries, _TRADES)
+
+
+def book_slices(entries: LogEntries) -> Iterator[list[UpdateRow]]:
+    """Each change of an order in a book."""
+    return _update_slices(entries, _CHANGES)
+
+
+def _update_slices(entries: LogEntries, actions: Container[int]) -> Iterator[list[UpdateRow]]:
+    for batches in _slices(entries, "updates"):
+        rows = [
+            UpdateRow(
+                batch.exchange_time, batch.index, (instrument := entries.instruments[number]).symbol, action, side,
+                order_id, format_price(instrument, ticks), format_quantity(instrument, lots), trade_id,
+            )
+            for batch in batches
+            for action, side, _, number, order_id, ticks, lots, trade_id in BOOK_UPDATE.iter_unpack(batch.updates)
+            if action in actions
+        ]  # fmt: skip
+        if rows:
+            yield rows
+
+
+def _slices(entries: LogEntries, part: str) -> Iterator[list[JournalBatch]]:
+    """The batches that have this part, of which nodes send a large one in several."""
+    batches: list[JournalBatch] = []
+    size = 0
+    for batch in entries.batches:
+        if records := getattr(batch, part):
+            batches.append(batch)
+            size += len(records)
+        if size >= _SLICE_BYTES:
+            yield batches
+            batches, size = [], 0
+    if batches:
+        yield batches

@@ -1,0 +1,309 @@
+"""``matchengine export postgres`` with a real node and a real database."""
+
+import asyncio
+import json
+import shlex
+import shutil
+import subprocess
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+
+import psycopg
+import pytest
+from exchange_under_test import Exchange
+from tests.docs.page_blocks import ROOT, run_by
+
+from matchengine import BUY, SELL
+from matchengine.export.postgres_tables import PositionMovedError, PostgresTables
+from matchengine.sync import ExchangeClient, ExchangeReader
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.drop_copy import LogEntries
+from postgres_server import GUARDED, postgres_server, query
+
+pytestmark = pytest.mark.integration
+
+NODE = "--id a --data-dir a --profile fast"
+SECRET = "s3cret"
+
+
+@pytest.fixture(scope="module")
+def server():
+    with postgres_server() as running:
+        yield running
+
+
+@pytest.fixture
+def url(server):
+    return server.new_database()
+
+
+def started(exchange, options=""):
+    exchange.start_node(f"{NODE} --bootstrap {options}")
+    must(exchange.call("instrument add ACME --tick 0.01 --lot 1"))
+    return exchange
+
+
+@pytest.fixture
+def exchange(tmp_path):
+    with Exchange(tmp_path) as own:
+        yield started(own)
+
+
+@pytest.fixture(scope="module")
+def market(tmp_path_factory):
+    """An exchange that the tests only read."""
+    with Exchange(tmp_path_factory.mktemp("market")) as shared:
+        started(shared)
+        for line in (
+            "instrument set ACME --positions --maker-fee 100 --taker-fee 250",
+            "instrument add FINE --tick 0.000000000000000001 --lot 1",
+            "instrument set FINE --phase opening-auction",
+            r"submit ACME sell 30 100.50 --display 10 --until 2200-01-01T00:00 --id '\N' --account 0",
+            "submit ACME buy 4 101.00 --tif ioc --id 7 --account 4294967295",
+            "submit ACME buy 1 99.00 --id 8",
+            "cancel 8",
+            "submit FINE sell 9223372036854775807 9.223372036854775807 --id 9",
+            "submit FINE buy 9223372036854775807 9.223372036854775807 --id 9 --account 2",
+            "instrument set FINE --phase continuous",
+        ):
+            must(shared.call(line))
+        assert shared.call("cancel 8").code == 1
+        yield shared
+
+
+def must(done):
+    assert done.code == 0, done.out + done.err
+    return done
+
+
+def export(exchange, url, options=""):
+    return exchange.call(f"export postgres {url} --once --json {options}")
+
+
+def trade(exchange, *prices):
+    with ExchangeClient(exchange.address, account=7) as maker, ExchangeClient(exchange.address, account=8) as taker:
+        for price in prices:
+            maker.new_order("ACME", SELL, "1", str(price), cl_ord_id=price)
+            taker.new_order("ACME", BUY, "1", str(price), cl_ord_id=price)
+
+
+def trades(url):
+    return query(url, "SELECT generation, trade_id, price FROM matchengine.trades ORDER BY 1, 2")
+
+
+def assert_equal_to_journal(exchange, url):
+    with ExchangeReader(exchange.address) as reader:
+        orders = [each for page in reader.pages(reader.past_orders, all_accounts=True) for each in page.reports]
+        pages = reader.pages(reader.past_reports, all_accounts=True, executions=True)
+        fills = [each for page in pages for each in page.reports]
+    assert query(url, "SELECT order_id, ord_status, cum_qty::text, time_ns FROM matchengine.orders ORDER BY 1") == [
+        (each.order_id, each.ord_status, each.cum_qty, each.exchange_time) for each in orders
+    ]
+    columns = "account, sequence, trade_id, cl_ord_id, last_px::text, cum_notional::text, time_ns"
+    assert query(url, f"SELECT {columns} FROM matchengine.executions ORDER BY 1, 2") == sorted(
+        (
+            each.account,
+            each.sequence,
+            each.trade_id,
+            each.cl_ord_id,
+            each.last_px,
+            each.cum_notional,
+            each.exchange_time,
+        )
+        for each in fills
+    )
+    assert [row[1] for row in trades(url)] == [*range(1, len(fills) // 2 + 1)]
+
+
+def test_the_tables_have_exact_values(market, url):
+    written = must(export(market, url)).last
+    assert (written["executions"], written["trades"]) == (4, 2)
+    assert_equal_to_journal(market, url)
+    columns = "text_id, cl_ord_id >= 2 ^ 63, leaves_qty, display_quantity, time_in_force, expire_time, stop_price"
+    assert query(url, f"SELECT {columns} FROM matchengine.orders WHERE account = 0") == [
+        (r"\N", True, 26, 10, "gtd", datetime(2200, 1, 1, tzinfo=UTC), None)
+    ]
+    assert query(url, "SELECT liquidity, side FROM matchengine.executions WHERE fee > 0 ORDER BY 1") == [
+        ("maker", "sell"),
+        ("taker", "buy"),
+    ]
+    found = query(url, "SELECT symbol, price, quantity, taker, time, time_ns FROM matchengine.trades ORDER BY trade_id")
+    assert [row[:4] for row in found] == [
+        ("ACME", Decimal("100.50"), 4, "buy"),
+        ("FINE", Decimal("9.223372036854775807"), 2**63 - 1, None),
+    ]
+    epoch = datetime.fromtimestamp(0, UTC)
+    assert [time for *_, time, _ in found] == [epoch + timedelta(microseconds=ns // 1000) for *_, ns in found]
+    assert must(export(market, url)).last | {"index": 0} == written | dict.fromkeys(
+        ("orders", "executions", "trades", "index"), 0
+    )
+
+
+def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
+    (block,) = run_by(__file__, "docs/data.md")
+    command, report = block.changed({"postgresql://exporter@localhost/venue": shlex.quote(url)}).text.split("\n", 1)
+    must(market.call(command.removeprefix("matchengine ")))
+    shown = subprocess.run(["bash", "-c", f"{server.programs}/{report}"], capture_output=True, text=True, check=True)
+    assert "402.00" in shown.stdout
+    page = (ROOT / "docs" / "data.md").read_text().partition("## PostgreSQL")[2]
+    names = query(url, "SELECT column_name FROM information_schema.columns WHERE table_schema = 'matchengine'")
+    assert {name for (name,) in names if f"`{name}`" not in page} == {"entry_time_ns", "expire_time_ns"}
+
+
+def test_of_two_exporters_at_one_position_only_the_first_writes(url):
+    async def write():
+        async with (
+            await psycopg.AsyncConnection.connect(url, autocommit=True) as one,
+            await psycopg.AsyncConnection.connect(url, autocommit=True) as other,
+        ):
+            both = PostgresTables(one, 'an "odd" 100%'), PostgresTables(other, 'an "odd" 100%')
+            await asyncio.gather(*(each.open() for each in both))
+            entries = LogEntries(0, 5, [], {})
+            return await asyncio.gather(*(each.add(entries, "") for each in both), return_exceptions=True)
+
+    assert sorted(isinstance(each, PositionMovedError) for each in asyncio.run(write())) == [False, True]
+
+
+def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market, url):
+    must(export(market, url))
+    query(url, "TRUNCATE matchengine.orders, matchengine.executions, matchengine.trades")
+    query(url, "UPDATE matchengine.export_position SET log_index = 0, time_ns = 0")
+    query(url, "ALTER TABLE matchengine.trades ADD CONSTRAINT none CHECK (trade_id > 1)")
+    done = export(market, url)
+    assert done.code == 3 and "violates check constraint" in done.err
+    assert query(url, "SELECT count(*) FROM matchengine.executions") == [(0,)]
+    query(url, "ALTER TABLE matchengine.trades DROP CONSTRAINT none")
+    must(export(market, url))
+    assert_equal_to_journal(market, url)
+    query(url, "UPDATE matchengine.export_position SET schema_version = 2")
+    done = export(market, url)
+    assert done.code == 3 and "has schema version 2, but this matchengine writes version 1" in done.err
+
+
+@pytest.mark.parametrize(
+    ("given", "code", "said"),
+    [
+        (f"postgresql://{GUARDED}:{SECRET}@/postgres?host=DIRECTORY&port=5432", 3, "password authentication failed"),
+        (f"postgresql://{GUARDED}:{SECRET}@/postgres?host=DIRECTORY/away", 3, "No such file or directory"),
+        (f"postgresql://{GUARDED}:{SECRET}%zz@/postgres?host=DIRECTORY", 2, "URL is not of the form"),
+        (f"postgresql://{GUARDED}:x@{SECRET}@/postgres?host=DIRECTORY", 2, "%40 for @"),
+        (f"postgresql://{GUARDED}:x/{SECRET}@/postgres?host=DIRECTORY", 2, "%2F for /"),
+        (f"host=DIRECTORY password=x {SECRET}", 2, "URL is not of the form"),
+    ],
+)
+def test_no_message_has_the_password(market, server, monkeypatch, given, code, said):
+    monkeypatch.setenv("MATCHENGINE_POSTGRES_URL", given.replace("DIRECTORY", str(server.directory)))
+    done = market.call("export postgres" + " --timeout 0" * ("away" in given))
+    assert (done.code, said in done.err, SECRET in done.out + done.err) == (code, True, False), done.err
+
+
+@pytest.mark.long
+def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, server, url):
+    trade(exchange, 10)
+    index = must(export(exchange, url)).last["index"]
+    trade(exchange, 20)
+    must(exchange.run("raftadmin @ snapshot"))
+    exchange.node.terminate()
+    exchange.node.wait()
+    shutil.rmtree(exchange.directory / "a" / "journal")
+    exchange.start_node(NODE)
+    trade(exchange, 30)
+    for options in ("", f"--accept-gap {int(index) + 1}"):
+        done = export(exchange, url, options)
+        assert done.code == 1 and "no longer kept" in done.err and f"--accept-gap {index}" in done.err
+    must(export(exchange, url, f"--accept-gap {index}"))
+    assert trades(url) == [(1, 1, 10), (1, 3, 30)]
+    assert query(url, "SELECT kind, after_index FROM matchengine.export_breaks") == [("gap", int(index))]
+    late = server.new_database()
+    assert "the export begins behind them" in must(export(exchange, late)).err
+    assert (trades(late), query(late, "SELECT kind FROM matchengine.export_breaks")) == ([(1, 3, 30)], [("start",)])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("level", ["", "--feature-level 3.6"])
+def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, url, level):
+    with Exchange(tmp_path) as exchange:
+        trade(started(exchange, level), 10)
+        must(exchange.call("backup night.backup"))
+        trade(exchange, 21, 22)
+        must(export(exchange, url))
+        exchange.node.terminate()
+        exchange.node.wait()
+        must(exchange.run("restore night.backup --id b --address @ --data-dir b"))
+        exchange.start_node("--id b --data-dir b --profile fast")
+        trade(exchange, 31, 32, 33, 34)
+        done = export(exchange, url, f"--accept-cluster {'0' * 16}")
+        assert done.code == 1 and "the nodes are of another one" in done.err
+        assert len(trades(url)) == 3
+        must(export(exchange, url, done.err[done.err.index("--accept-cluster") :]))
+        must(export(exchange, url))
+    assert trades(url) == [(1, 1, 10), (1, 2, 21), (1, 3, 22), (2, 2, 31), (2, 3, 32), (2, 4, 33), (2, 5, 34)]
+    assert query(url, "SELECT kind FROM matchengine.export_breaks") == [("cluster",)]
+
+
+@pytest.mark.long
+def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, url):
+    with Exchange(tmp_path) as exchange:
+        trade(started(exchange, "--feature-level 3.6"), 10)
+        must(export(exchange, url))
+        must(exchange.call("cluster upgrade"))
+        trade(exchange, 20)
+        must(export(exchange, url))
+    assert trades(url) == [(1, 1, 10), (1, 2, 20)]
+    assert query(url, "SELECT length(cluster) FROM matchengine.export_position") == [(16,)]
+
+
+def load(exchange):
+    """Enough to keep the exporters busy; some orders rest, and trade in the next call."""
+    orders = [
+        pb.NewOrder(symbol="ACME", side=side, ord_type=pb.ORD_TYPE_LIMIT, price="10", quantity=quantity)
+        for side, quantity in ((SELL, "3"), (BUY, "2"))
+    ]
+    orders[0].time_in_force, orders[1].time_in_force = pb.TIME_IN_FORCE_GTC, pb.TIME_IN_FORCE_IOC
+    with ExchangeClient(exchange.address) as client, ExchangeReader(exchange.address) as reader:
+        first = reader.last_report() + 1
+        commands = [pb.Command(account=1, new_order=order) for _ in range(300) for order in orders]
+        for number, command in enumerate(commands, first):
+            command.new_order.cl_ord_id = number
+        client.apply(commands)
+
+
+@pytest.mark.long
+def test_each_row_arrives_once_through_kills_and_with_two_exporters(exchange, server, url):
+    def exporter():
+        process = exchange.start(f"export postgres {url} --json --addresses {exchange.address}", stdout=subprocess.PIPE)
+        assert json.loads(process.stdout.readline())
+        return process
+
+    def count(statement):
+        return query(url, statement)[0][0]
+
+    def stall(database):
+        """Let an exporter write its orders and executions, and wait in that transaction."""
+        database.execute("LOCK matchengine.trades")
+        load(exchange)
+        waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'matchengine.trades'::regclass"
+        exchange.until(lambda: count(waiting), exchange.node)
+
+    first = exporter()
+    with psycopg.connect(url) as database:
+        stall(database)
+        first.kill()
+    both = exporter(), exporter()
+    database = psycopg.connect(url)
+    stall(database)
+    server.crash()
+    database.close()
+    load(exchange)
+    server.start()
+    load(exchange)
+    exchange.node.kill()
+    exchange.node.wait()
+    exchange.start_node(NODE)
+    load(exchange)
+    exchange.until(lambda: count("SELECT sum(quantity) FROM matchengine.trades") == 5 * 600, both[0])
+    for process in both:
+        process.terminate()
+    assert [process.wait() for process in both] == [0, 0]
+    assert_equal_to_journal(exchange, url)
+    assert "waiting for the database" in (exchange.directory / "log").read_text()
