@@ -56,7 +56,8 @@ def test_a_followed_book_reports_its_sequence(capsys, kind):
 def test_a_path_that_is_not_utf_8_is_json_as_well():
     progress = ArchiveProgress("trades", "ACME", 3, 17, os.fsdecode(b"caf\xe9/\x1b"))
     assert json_line(progress) == (
-        r'{"feed":"trades","name":"ACME","rows":3,"sequence":17,"file":"caf\udce9/\u001b","missing":0}'
+        r'{"feed":"trades","name":"ACME","rows":3,"sequence":17,"file":"caf\udce9/\u001b","missing":0,'
+        r'"complete_since":0}'
     )
 
 

@@ -4,7 +4,9 @@ import asyncio
 import errno
 import io
 import random
+import shutil
 from contextlib import suppress
+from decimal import Decimal
 from itertools import count
 from pathlib import Path
 
@@ -14,13 +16,14 @@ import pytest
 
 from matchengine.data.archive import ArchivedBooks, ArchivedFeed, Archiver, FeedRows
 from matchengine.data.archive_files import ArchiveFiles
-from matchengine.data.tables import trade_table
+from matchengine.data.tables import decimals, trade_table
 from matchengine.errors import CorruptionError, DataDirError, RefusedError
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 
-DIRECTORY = Path("/archive/trades/ACME")
+ROOT, FEED = Path("/archive"), Path("trades/ACME")
+DIRECTORY = ROOT / FEED
 MIDNIGHT_NS = 1_790_380_800_000_000_000
 TRADES = 60
 
@@ -34,6 +37,7 @@ class RecordedFeed(ArchivedFeed):
     kind = "trades"
     row_id = "trade_id"
     known_from = 0
+    cluster = "a" * 16
 
     def __init__(self, seed=0):
         super().__init__(None, "ACME")
@@ -67,8 +71,31 @@ def trades(first, last):
 
 
 def archive(fs, feed, most_rows=25, on_progress=lambda _: None):
-    files = ArchiveFiles(fs, DIRECTORY, feed.row_id, most_rows)
-    asyncio.run(Archiver(feed, files, 0, on_progress).run(once=True))
+    files = ArchiveFiles(fs, ROOT, FEED, feed.row_id, most_rows)
+    archiver = Archiver(feed, files, 0, on_progress)
+
+    async def run():
+        await archiver.check()
+        await archiver.run(once=True)
+
+    asyncio.run(run())
+
+
+@pytest.fixture
+def directory(tmp_path):
+    (tmp_path / "ACME").mkdir()
+    return tmp_path / "ACME"
+
+
+def files_in(directory):
+    return ArchiveFiles(OsFileSystem(), directory.parent, Path(directory.name), "trade_id")
+
+
+def gaps(fs, feed):
+    """What a run says is missing: behind which sequence, and up to which."""
+    told = []
+    archive(fs, feed, 1000, told.append)
+    return [(each.sequence - each.missing, each.sequence) for each in told if each.file is None]
 
 
 def found(fs):
@@ -148,54 +175,39 @@ def test_a_call_that_fails_once_neither_loses_nor_doubles_a_row():
     assert step > 40
 
 
-def test_a_gap_is_reported_and_begins_a_new_file():
-    fs, told, feed = SimulatedFileSystem(), [], RecordedFeed()
+def test_a_new_archive_says_where_it_begins_and_has_no_gap():
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
     feed.known_from = 25
-    archive(fs, feed, 1000, told.append)
+    assert gaps(fs, feed) == [(25, 25)]
     assert ids(fs) == [*range(16, TRADES + 1)]
-    assert all(not progress.missing for progress in told)
-    # An archive that was away for too long.
-    fs = SimulatedFileSystem()
-    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 9), 15)
-    told.clear()
-    archive(fs, feed, 1000, told.append)
-    assert (told[0].missing, told[0].rows, told[0].sequence) == (10, 0, 25)
+    assert gaps(fs, feed) == []
+
+
+def test_a_gap_begins_a_new_file_and_every_later_run_tells_it():
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+    feed.known_from = 25
+    ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, 9), 15)
+    assert gaps(fs, feed) == gaps(fs, feed) == [(15, 25)]
     assert [*found(fs).values()] == [[*range(1, 10)], [*range(16, 31)], [*range(31, 61)]]
-    assert ArchiveFiles(fs, DIRECTORY, "trade_id").span.sequence == 100
+    # Earlier versions have left no state, only files that do not follow each other.
+    fs.unlink(ROOT / ".state" / "trades" / "ACME.json")
+    assert gaps(fs, feed) == gaps(fs, feed) == [(15, 25)]
 
 
-def test_the_files_follow_a_feed_without_rows():
-    fs = SimulatedFileSystem()
-    files = ArchiveFiles(fs, DIRECTORY, "trade_id")
-    files.add(trades(1, 3), 5)
-    assert files.add(trades(1, 0), 500) == 0
-    assert ArchiveFiles(fs, DIRECTORY, "trade_id").span.sequence == 500
-    assert ids(fs) == [1, 2, 3]
+@pytest.mark.parametrize("known_from", [25, 100])
+def test_an_archive_without_rows_has_a_gap_as_well(known_from):
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+    feed.known_from = known_from
+    archive(fs, EndedFeed(0))
+    assert gaps(fs, feed) == gaps(fs, feed) == [(0, known_from)]
 
 
-def test_only_unfinished_files_of_the_archive_are_removed(tmp_path):
-    """Jupyter and file managers keep hidden files and directories wherever they have been."""
-    unfinished = [".2026-09-25-001.parquet", ".2026-09-25-001.parquet.tmp"]
-    for name in (*unfinished, ".DS_Store"):
-        (tmp_path / name).touch()
-    (tmp_path / ".ipynb_checkpoints").mkdir()
-    ArchiveFiles(OsFileSystem(), tmp_path, "trade_id")
-    assert {path.name for path in tmp_path.iterdir()} == {".DS_Store", ".ipynb_checkpoints"}
-
-
-def test_rows_with_other_columns_begin_a_new_file():
-    """After an upgrade, the archive goes on during the same day."""
-    fs = SimulatedFileSystem()
-    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 3).drop_columns(["taker"]), 5)
-    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 6), 10)
-    assert found(fs) == {"2026-09-25-001.parquet": [1, 2, 3], "2026-09-25-002.parquet": [4, 5, 6]}
-
-
-def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
-    finer = trade_table([pb.Trade(trade_id=61, price="1.255", quantity="1", exchange_time=2 * MIDNIGHT_NS)])
+def test_no_crash_hides_a_gap():
+    feed = RecordedFeed()
+    feed.known_from = 85
     for step in count(1):
         fs, calls = SimulatedFileSystem(), count(1)
-        ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, TRADES), 100)
+        ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, 9), 15)
 
         def crash(_operation, _path, calls=calls, step=step):
             if next(calls) >= step:
@@ -203,12 +215,72 @@ def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
 
         fs.fault = crash
         with suppress(PowerLoss):
-            ArchiveFiles(fs, DIRECTORY, "trade_id").add(finer, 105)
+            archive(fs, feed)
             break
         fs.fault = lambda _operation, _path: None
         fs.lose_power(random.Random(step))
-        files = ArchiveFiles(fs, DIRECTORY, "trade_id")
-        assert files.span.sequence in (100, 105)
+        assert set(gaps(fs, feed)) == {(15, 85)}
+        assert ids(fs) == [*range(1, 10), *range(52, TRADES + 1)]
+    assert step > 20
+
+
+def test_a_feed_whose_directory_was_removed_begins_again(directory):
+    files_in(directory).add(trades(1, 3), 5)
+    shutil.rmtree(directory)
+    assert files_in(directory).sequence == 0
+
+
+def test_the_files_follow_a_feed_without_rows():
+    fs = SimulatedFileSystem()
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
+    files.add(trades(1, 3), 5)
+    assert files.add(trades(1, 0), 500) == 0
+    assert ArchiveFiles(fs, ROOT, FEED, "trade_id").sequence == 500
+    assert ids(fs) == [1, 2, 3]
+
+
+def test_only_unfinished_files_of_the_archive_are_removed(directory):
+    """Jupyter and file managers keep hidden files and directories wherever they have been."""
+    unfinished = [".2026-09-25-001.parquet", ".2026-09-25-001.parquet.tmp"]
+    for name in (*unfinished, ".DS_Store"):
+        (directory / name).touch()
+    (directory / ".ipynb_checkpoints").mkdir()
+    files_in(directory)
+    assert {path.name for path in directory.iterdir()} == {".DS_Store", ".ipynb_checkpoints"}
+
+
+def test_older_files_get_the_columns_of_a_newer_version(directory):
+    """Programs take the columns of a directory from its first file."""
+    files_in(directory).add(trades(1, 3).drop_columns(["price"]), 5)
+    files_in(directory).add(trades(1, 33), 55)
+    assert pq.read_table(directory)["price"].to_pylist() == [None] * 3 + [Decimal("1.25")] * 30
+
+
+@pytest.mark.parametrize("amounts", [("9" * 37, "0.001"), ("0.001", "9" * 37)])
+def test_an_amount_that_needs_more_than_38_digits_stops_nothing(directory, amounts):
+    for number, amount in zip((1, 31), amounts, strict=True):
+        files_in(directory).add(trades(number, number).append_column("fee", decimals([amount])), number)
+    assert pq.read_table(directory)["fee"].to_pylist() == [*map(Decimal, amounts)]
+
+
+def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
+    finer = trade_table([pb.Trade(trade_id=61, price="1.255", quantity="1", exchange_time=2 * MIDNIGHT_NS)])
+    for step in count(1):
+        fs, calls = SimulatedFileSystem(), count(1)
+        ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, TRADES), 100)
+
+        def crash(_operation, _path, calls=calls, step=step):
+            if next(calls) >= step:
+                raise PowerLoss
+
+        fs.fault = crash
+        with suppress(PowerLoss):
+            ArchiveFiles(fs, ROOT, FEED, "trade_id").add(finer, 105)
+            break
+        fs.fault = lambda _operation, _path: None
+        fs.lose_power(random.Random(step))
+        files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
+        assert files.sequence in (100, 105)
         files.add(finer, 105)
         assert ids(fs) == [*range(1, TRADES + 2)]
         schemas = [pq.read_schema(io.BytesIO(fs.peek(DIRECTORY / name))) for name in found(fs)]
@@ -243,37 +315,46 @@ def test_the_rest_of_a_delisted_instrument_is_written():
 
 def test_another_exchange_is_noticed():
     fs = SimulatedFileSystem()
-    ArchiveFiles(fs, DIRECTORY, "trade_id").add(trades(1, 3), 5000)
+    ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, 3), 5000)
     with pytest.raises(RefusedError, match="up to sequence 5000, but the exchange only to 100"):
         archive(fs, RecordedFeed())
 
 
-def archive_with(tmp_path, metadata):
-    path = tmp_path / "2026-09-25-001.parquet"
+def test_a_restored_cluster_is_refused_also_when_it_has_come_further():
+    fs, restored = SimulatedFileSystem(), RecordedFeed()
+    archive(fs, EndedFeed(0))
+    restored.cluster = "b" * 16
+    with pytest.raises(RefusedError, match=r"of cluster a{16}, .* cluster b{16}; .* use another directory"):
+        archive(fs, restored)
+    assert ids(fs) == []
+
+
+def archive_with(directory, metadata):
+    path = directory / "2026-09-25-001.parquet"
     pq.write_table(trades(1, 3).replace_schema_metadata({"matchengine": metadata}), path)
     return path
 
 
-def test_a_file_without_a_format_version_goes_on_and_gets_one(tmp_path):
-    path = archive_with(tmp_path, '{"after":0,"sequence":5,"last_id":3}')
-    assert ArchiveFiles(OsFileSystem(), tmp_path, "trade_id").add(trades(1, 6), 10) == 3
+def test_a_file_without_a_format_version_goes_on_and_gets_one(directory):
+    path = archive_with(directory, '{"after":0,"sequence":5,"last_id":3}')
+    assert files_in(directory).add(trades(1, 6), 10) == 3
     assert pq.read_table(path).equals(trades(1, 6))
     assert pq.read_schema(path).metadata[b"matchengine"] == b'{"format":1,"after":0,"sequence":10,"last_id":6}'
 
 
-def test_an_archive_of_a_newer_format_is_refused_and_left_alone(tmp_path):
-    path = archive_with(tmp_path, '{"format":2,"sequence":"of another type"}')
+def test_an_archive_of_a_newer_format_is_refused_and_left_alone(directory):
+    path = archive_with(directory, '{"format":2,"sequence":"of another type"}')
     unfinished = path.with_name(f".{path.name}")
     unfinished.touch()
     with pytest.raises(DataDirError, match=r"001\.parquet: format version 2, but this version reads archives up to 1"):
-        ArchiveFiles(OsFileSystem(), tmp_path, "trade_id")
+        files_in(directory)
     assert unfinished.exists()
 
 
 @pytest.mark.parametrize("content", [b"", b"PAR1PAR1", b"other"])
 def test_a_damaged_file_is_named(content):
     fs = SimulatedFileSystem()
-    files = ArchiveFiles(fs, DIRECTORY, "trade_id")
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
     files.add(trades(1, 3), 5)
     if content == b"other":
         sink = pa.BufferOutputStream()
@@ -281,7 +362,7 @@ def test_a_damaged_file_is_named(content):
         content = sink.getvalue().to_pybytes()
     fs.poke(files.path, content)
     with pytest.raises(CorruptionError, match="2026-09-25-001"):
-        ArchiveFiles(fs, DIRECTORY, "trade_id")
+        ArchiveFiles(fs, ROOT, FEED, "trade_id")
 
 
 def test_no_symbol_is_left_to_the_exchange_to_refuse():
@@ -335,10 +416,12 @@ def test_changes_of_a_book_are_whole_after_an_interruption_and_a_resync():
     async def follow():
         return [piece async for piece in ArchivedBooks(None, "ACME", nodes).follow(5)]
 
+    pieces = asyncio.run(follow())
     found = [
         (piece.sequence, [*zip(piece.rows["action"].to_pylist(), piece.rows["order_id"].to_pylist(), strict=True)])
-        for piece in asyncio.run(follow())
+        for piece in pieces
     ]
+    assert [piece.has_gap for piece in pieces] == [False, False, False, True]
     assert nodes.asked == [5, 6, 9]
     assert found == [
         (6, [("added", 1)]),

@@ -2,13 +2,17 @@
 
 import asyncio
 import os
+import shutil
 import sys
 
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 import pytest
+from exchange_under_test import Exchange
 
 from matchengine import data
 from matchengine.cluster.local import LocalCluster
+from matchengine.data.tables import widened
 from matchengine.sync import ExchangeReader
 from matchengine.tools.demo.agents import MarketSettings
 from matchengine.tools.demo.market import run_market
@@ -19,9 +23,9 @@ pytestmark = pytest.mark.integration
 MAKER = 1001
 
 
-async def archiver(cluster, directory, *options):
+async def archiver(cluster, directory, what, *options):
     """The command, with its output."""
-    command = ["-m", "matchengine.cli.main", "archive", "ACME", "--dir", directory, "--account", str(MAKER), "--books"]
+    command = ["-m", "matchengine.cli.main", "archive", *what, "--dir", directory, "--books"]
     return await asyncio.create_subprocess_exec(
         *(sys.executable, *command, "--addresses", ",".join(cluster.addresses), *options),
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
@@ -29,12 +33,12 @@ async def archiver(cluster, directory, *options):
     )
 
 
-async def follow(cluster, directory):
+async def follow(cluster, directory, what):
     """Archive while agents trade; kill the archiver when it has written some files."""
     settings = MarketSettings(seed=1, volatility=0.01, rate=1000, account=MAKER)
     market = asyncio.create_task(run_market(cluster.addresses, "ACME", "100", settings, 600, print))
     await cluster.until("the market is open", lambda: is_listed(cluster))
-    archiving = await archiver(cluster, directory, "--every", "0")
+    archiving = await archiver(cluster, directory, what, "--every", "0")
     for _ in range(20):
         assert await archiving.stdout.readline()
     archiving.kill()
@@ -43,7 +47,7 @@ async def follow(cluster, directory):
     await asyncio.gather(market, return_exceptions=True)
     async with ExchangeClient(cluster.addresses) as client:  # the agents have taken their orders with them
         await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
-    last = await archiver(cluster, directory, "--once")
+    last = await archiver(cluster, directory, what, "--once")
     await last.communicate()
     assert last.returncode == 0
 
@@ -56,16 +60,24 @@ async def is_listed(cluster):
     return await asyncio.to_thread(look)
 
 
-def compare(addresses, directory):
+def compare(addresses, directory, what):
     """The files have what the node knows."""
     with ExchangeReader(addresses, account=MAKER) as reader:
         trades = data.trades(reader, "ACME")
         reports = data.executions(reader, all_reports=True)
         depth = reader.depth("ACME")
     assert trades.num_rows > 20 and depth.bids
-    assert pq.read_table(directory / "trades" / "ACME").equals(trades)
-    assert pq.read_table(directory / "reports" / str(MAKER)).equals(reports)
-    assert book(pq.read_table(directory / "books" / "ACME")) == {
+    places = ("trades/ACME", f"reports/{MAKER}", "books/ACME") if what else ("all/trades", "all/reports", "all/books")
+    archived_trades, archived_reports, changes = (pq.read_table(directory / place) for place in places)
+    if not what:
+        assert len(set(archived_reports["account"].to_pylist())) > 2
+        archived_trades = archived_trades.drop_columns(["log_index", "symbol"])
+        own = (pc.field("account") == MAKER) & pc.field("sequence").is_valid()
+        archived_reports = widened(archived_reports.filter(own).drop_columns("log_index"), reports.schema)
+        reports = widened(reports, archived_reports.schema)
+    assert archived_trades.equals(trades)
+    assert archived_reports.equals(reports)
+    assert book(changes) == {
         (side, level.price): (level.quantity, level.orders)
         for side, levels in (("buy", depth.bids), ("sell", depth.asks))
         for level in levels
@@ -91,14 +103,84 @@ def book(changes):
     return {level: (str(total), count) for level, (total, count) in levels.items()}
 
 
-def test_an_archiver_that_is_killed_writes_each_row_once(tmp_path):
+@pytest.mark.parametrize("what", [(), pytest.param(("ACME", "--account", str(MAKER)), marks=pytest.mark.long)])
+def test_an_archiver_that_is_killed_writes_each_row_once(tmp_path, what):
     async def run():
         cluster = LocalCluster(1, tmp_path)
         try:
             await cluster.start()
-            await follow(cluster, tmp_path / "archive")
-            await asyncio.to_thread(compare, cluster.addresses, tmp_path / "archive")
+            await follow(cluster, tmp_path / "archive", what)
+            await asyncio.to_thread(compare, cluster.addresses, tmp_path / "archive", what)
         finally:
             await cluster.stop()
 
     asyncio.run(run())
+
+
+@pytest.mark.long
+def test_gaps_and_a_restore_are_never_silent(tmp_path):
+    lines = ["archive --dir all --books --once", "archive ACME --account 7 --dir some --books --once"]
+
+    def trade(price):
+        for line in (f"submit ACME sell 1 {price} --account 7", f"submit ACME buy 1 {price} --account 8"):
+            assert exchange.call(line).code == 0
+
+    def stop():
+        exchange.node.terminate()
+        exchange.node.wait()
+
+    def prices():
+        return [pq.read_table(tmp_path / each)["price"].to_pylist() for each in ("all/all/trades", "some/trades/ACME")]
+
+    with Exchange(tmp_path) as exchange:
+        exchange.start_node("--id a --data-dir a --profile fast --bootstrap")
+        exchange.call("instrument add ACME --tick 1 --lot 1")
+        assert [(done.code, done.err) for done in map(exchange.call, lines)] == [(0, "")] * 2
+        trade(10)
+        exchange.run("raftadmin @ snapshot")
+        stop()
+        shutil.rmtree(tmp_path / "a" / "journal")
+        exchange.start_node("--id a --data-dir a --profile fast")
+        trade(20)
+        for line in lines * 2:
+            done = exchange.call(line)
+            assert (done.code, done.err.count("has a gap")) == (1, 3), done.err
+        done = exchange.call(f"{lines[0]} --allow-gaps")
+        assert done.code == 0 and "no longer kept, complete since" in done.err
+        assert prices() == [[20]] * 2
+        exchange.call("backup night.backup")
+        stop()
+        exchange.run("restore night.backup --id b --address @ --data-dir b")
+        exchange.start_node("--id b --data-dir b --profile fast")
+        trade(30)
+        for line in lines:
+            done = exchange.call(f"{line} --allow-gaps")
+            assert done.code == 1 and "use another directory" in done.err
+        assert prices() == [[20]] * 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path, is_restored):
+    lines = [f"archive {what} --once" for what in ("--dir all", "ACME --dir trades", "--account 7 --dir reports")]
+
+    def trade(times):
+        for line in ("submit ACME sell 1 5 --account 7", "submit ACME buy 1 5 --account 8") * times:
+            assert exchange.call(line).code == 0
+
+    with Exchange(tmp_path) as exchange:
+        exchange.start_node("--id a --data-dir a --profile fast --bootstrap --feature-level 3.6")
+        exchange.call("instrument add ACME --tick 1 --lot 1")
+        exchange.call("backup night.backup")
+        trade(1)
+        assert [exchange.call(line).code for line in lines] == [0] * 3
+        if is_restored:
+            exchange.node.terminate()
+            exchange.node.wait()
+            exchange.run("restore night.backup --id b --address @ --data-dir b")
+            exchange.start_node("--id b --data-dir b --profile fast")
+        else:
+            assert exchange.call("cluster upgrade").code == 0
+        trade(4)
+        for done in map(exchange.call, lines):
+            assert (done.code, "lacks the last row" in done.err) == (is_restored, is_restored), done.err

@@ -2,6 +2,7 @@
 
 import importlib
 from decimal import Decimal
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +14,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from missing import require_notebook_packages
 
 TIME_NS = 1_790_380_700_123_456_789
+FEED = Path("trades/ACME")
 DAY_NS = 86_400 * 10**9
 
 
@@ -63,8 +65,8 @@ def test_frames_of_polars_become_tables_again():
 def test_an_archive_is_read_as_a_whole_after_changes_of_the_tick_size(name, tmp_path):
     prices = ["1.5", "1.525", "2"]
     for day, price in enumerate(prices):
-        ArchiveFiles(OsFileSystem(), tmp_path, "trade_id").add(trades(price, day=day), day + 1)
-    assert read_archive(name, tmp_path)["price"].to_list() == [Decimal(price) for price in prices]
+        ArchiveFiles(OsFileSystem(), tmp_path, FEED, "trade_id").add(trades(price, day=day), day + 1)
+    assert read_archive(name, tmp_path / FEED)["price"].to_list() == [Decimal(price) for price in prices]
 
 
 @pytest.mark.parametrize("name", ["polars", "pandas"])
@@ -73,9 +75,10 @@ def test_an_archive_is_read_while_a_file_is_written(name, tmp_path):
 
     class WatchedFileSystem(OsFileSystem):
         def rename(self, *paths):
-            seen.append(len(read_archive(name, tmp_path)))
+            if paths[1].parent == tmp_path / FEED:
+                seen.append(len(read_archive(name, tmp_path / FEED)))
             super().rename(*paths)
 
-    ArchiveFiles(OsFileSystem(), tmp_path, "trade_id").add(trades("1.5"), 1)
-    ArchiveFiles(WatchedFileSystem(), tmp_path, "trade_id").add(trades("1.5", day=1), 2)
+    ArchiveFiles(OsFileSystem(), tmp_path, FEED, "trade_id").add(trades("1.5"), 1)
+    ArchiveFiles(WatchedFileSystem(), tmp_path, FEED, "trade_id").add(trades("1.5", day=1), 2)
     assert set(seen) == {1}

@@ -16,6 +16,7 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import expand_home
+from matchengine.venue.client.journal_queries import no_longer_kept
 
 if TYPE_CHECKING:
     from matchengine.data.archive import ArchiveProgress
@@ -27,28 +28,31 @@ def archive(
     account: Annotated[Sequence[str], Parameter(negative="")] = (),
     books: Annotated[bool, Parameter(negative="")] = False,
     once: Annotated[bool, Parameter(negative="")] = False,
+    allow_gaps: Annotated[bool, Parameter(negative="")] = False,
     every: float = 10.0,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Write the trades of instruments into Parquet files until Ctrl-C, a file for each day.
+    """Write all trades and reports into Parquet files until Ctrl-C, a file for each day.
 
-    Example: `matchengine archive ACME --dir archive`
+    Example: `matchengine archive --dir archive`
 
-    Start it again at any time: it goes on where the files end. However it was stopped, each trade is in them once. Exit
-    code 1 if trades are missing because the nodes have forgotten them.
+    Start it again at any time: it goes on where the files end. However it was stopped, each row is in them once. Exit
+    code 1 if rows are missing because no node kept them, also in every later run.
 
     Parameters
     ----------
     symbols
-        The instruments.
+        Not everything, but the trades of these instruments.
     dir
         Directory for the files; see docs/data.md.
     account
-        Also write the reports about the orders of this account. The option may be repeated.
+        Not everything, but the reports about the orders of this account. The option may be repeated.
     books
         Also write each change of the books.
+    allow_gaps
+        Name the gaps of the archive, but exit with 0.
     once
         End when everything that has happened until now is in the files.
     every
@@ -60,9 +64,6 @@ def archive(
         from matchengine.data.archive import archive as run_archive  # noqa: PLC0415 - as above
     except ModuleNotFoundError as error:
         raise missing_package(error, "data") from error
-    if not (symbols or account):
-        complain("name an instrument, or an account with --account")
-        return Exit.USAGE
     if not 0 <= every <= 3600:
         complain(f"--every {every:g} is not from 0 to 3600")
         return Exit.USAGE
@@ -79,7 +80,7 @@ def archive(
             await run_archive(addresses, settings, on_progress, tls)
 
     run(work())
-    return Exit.OK if is_complete else Exit.FAILED
+    return Exit.OK if is_complete or allow_gaps else Exit.FAILED
 
 
 def _number(account: str) -> int:
@@ -92,8 +93,10 @@ def _print(progress: ArchiveProgress, *, json: bool) -> None:
     what = f"{progress.feed} {progress.name}"
     if json:
         print(json_line(progress), flush=True)
-    elif progress.missing:
-        begin = progress.sequence - progress.missing
-        complain(f"{what}: the nodes have forgotten what came after sequence {begin} up to {progress.sequence}")
-    else:
+    elif progress.file is not None:
         print(f"{what}: {progress.rows:,} rows into {progress.file}", flush=True)
+    else:
+        begin = f"after position {progress.sequence - progress.missing} and " if progress.missing else ""
+        state = "has a gap" if progress.missing else "begins late"
+        lost = no_longer_kept(f"what came {begin}up to position {progress.sequence}", progress.complete_since)
+        complain(f"{what}: the archive {state}; {lost}")

@@ -1,4 +1,8 @@
-"""Follows feeds and writes all of their rows into files, each once."""
+"""Follows the journal and writes its rows into files, each once.
+
+An archive of everything is a drop copy, which only administrators get.  One of some instruments or accounts follows
+their feeds, which are the parts of the journal that viewers and traders may read.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ import asyncio
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -14,32 +18,42 @@ from urllib.parse import quote
 import msgspec
 import pyarrow as pa
 
-from matchengine.data.archive_files import ArchiveFiles
-from matchengine.data.tables import joined, order_table, report_table, trade_table
-from matchengine.errors import DataDirInUseError, RefusedError
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.data.archive_files import MOST_ROWS, ArchiveFiles, ArchiveGap
+from matchengine.data.tables import column_table, joined, order_table, report_table, trade_table
+from matchengine.errors import DataDirInUseError, GapError, RefusedError, WrongClusterError, cluster_name
+from matchengine.export import rows as journal_rows
+from matchengine.export.following import last_index, portions
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
-from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import FeedNodes
+from matchengine.venue.client.reader import ExchangeReader
 
-#: So many rows are written at once, however little time has passed.
-_MOST_WAITING: Final = 2**16
+#: So many rows are written at once, however little time has passed.  Two such writes do not fit one file, so an archive
+#: that is behind writes no row twice.
+_MOST_WAITING: Final = MOST_ROWS // 2 + 1
 #: How long all nodes may be away.
 _TIMEOUT_S: Final = 60
+#: The tables of an archive of everything: their columns, and what makes their rows.
+_EVERYTHING: Final[dict[str, tuple[Any, Callable[..., Any]]]] = {
+    "trades": (journal_rows.ALL_TRADE_COLUMNS, journal_rows.trade_slices),
+    "reports": (journal_rows.ALL_REPORT_COLUMNS, journal_rows.report_slices),
+    "books": (journal_rows.ALL_BOOK_COLUMNS, journal_rows.book_slices),
+}
 
 
 class FeedRows(NamedTuple):
     """The next rows of a feed, and the sequence that they lead to.
 
-    With ``has_gap`` the nodes have forgotten what came before.
+    With ``has_gap`` no node keeps what came before; ``complete_since`` is the time at which that ends, or 0.
     """
 
     rows: pa.Table
     sequence: int
     has_gap: bool
+    complete_since: int = 0
 
 
 class ArchivedFeed(ABC):
@@ -51,6 +65,11 @@ class ArchivedFeed(ABC):
     def __init__(self, reader: ExchangeReader, name: str) -> None:
         self.name = name
         self._reader = reader
+
+    @property
+    def cluster(self) -> str:
+        """The identity of the cluster that has answered."""
+        return self._reader.cluster.id
 
     @property
     def directory(self) -> Path:
@@ -68,6 +87,44 @@ class ArchivedFeed(ABC):
     @abstractmethod
     def follow(self, after: int) -> AsyncGenerator[FeedRows]:
         """What comes after a sequence, and at least every few seconds a piece without rows."""
+
+    async def has_row(self, row_id: int, time_ns: int) -> bool:  # noqa: ARG002 - no query tells of books
+        """Whether the exchange has a row with this id at this time; GapError if it cannot tell any more."""
+        return True
+
+
+class ArchivedJournal(ArchivedFeed):
+    """The trades, the reports or the books of the whole exchange.  The sequence is the log index."""
+
+    row_id = "log_index"
+
+    def __init__(self, reader: ExchangeReader, kind: str) -> None:
+        super().__init__(reader, "all")
+        self.kind = kind
+
+    @property
+    def directory(self) -> Path:
+        """Apart from the others, which have the same rows, and of which one may be that of a symbol ``all``."""
+        return Path(self.name, self.kind)
+
+    async def end(self) -> int:
+        """See :class:`ArchivedFeed`."""
+        return await last_index(self._reader)
+
+    async def follow(self, after: int) -> AsyncGenerator[FeedRows]:
+        """See :class:`ArchivedFeed`."""
+        columns, slices = _EVERYTHING[self.kind]
+        is_reports = self.kind == "reports"
+        stream = self._reader.drop_copy(after=after, reports=is_reports, updates=not is_reports, gaps=True)
+        async with aclosing(portions(stream)) as journal:
+            async for entries in journal:
+                tables = [column_table(columns, rows) for rows in slices(entries)] or [column_table(columns, [])]
+                yield FeedRows(joined(tables), entries.index, bool(entries.complete_since), entries.complete_since)
+
+    async def has_row(self, row_id: int, time_ns: int) -> bool:
+        """See :class:`ArchivedFeed`."""
+        stream = self._reader.drop_copy(after=row_id - 1, until=row_id, updates=True)
+        return time_ns in [batch.exchange_time async for entries in stream for batch in entries.batches]
 
 
 async def _end_of_book(reader: ExchangeReader, symbol: str) -> int | None:
@@ -94,7 +151,14 @@ class ArchivedTrades(ArchivedFeed):
         """See :class:`ArchivedFeed`."""
         async with aclosing(self._reader.trade_batches(self.name, after=after)) as batches:
             async for batch in batches:
-                yield FeedRows(trade_table(batch.trades), batch.sequence, batch.gap)
+                yield FeedRows(trade_table(batch.trades), batch.sequence, batch.gap, batch.complete_since)
+
+    async def has_row(self, row_id: int, time_ns: int) -> bool:
+        """See :class:`ArchivedFeed`."""
+        page = await self._reader.past_trades(
+            self.name, first_trade_id=row_id, since=time_ns, until=time_ns + 1, limit=1
+        )
+        return bool(page.trades)
 
 
 class ArchivedReports(ArchivedFeed):
@@ -111,12 +175,17 @@ class ArchivedReports(ArchivedFeed):
         """See :class:`ArchivedFeed`."""
         async with aclosing(self._reader.report_batches(after=after)) as batches:
             async for batch in batches:
-                first = batch.sequence - len(batch.reports) + 1
-                yield FeedRows(report_table(batch.reports, first), batch.sequence, batch.gap)
+                reports = batch.rows()
+                rows = report_table(reports, batch.sequence - len(reports) + 1)
+                yield FeedRows(rows, batch.sequence, batch.gap, batch.complete_since)
+
+    async def has_row(self, row_id: int, time_ns: int) -> bool:  # noqa: ARG002 - a time tells enough
+        """See :class:`ArchivedFeed`."""
+        return bool((await self._reader.past_reports(since=time_ns, until=time_ns + 1, limit=1)).reports)
 
 
 class ArchivedBooks(ArchivedFeed):
-    """Each change of an instrument's orders, as long as the nodes publish them; otherwise the whole book again."""
+    """Each change of an instrument's orders, and behind a gap the whole book again."""
 
     kind = "books"
     row_id = "sequence"
@@ -131,7 +200,7 @@ class ArchivedBooks(ArchivedFeed):
 
     async def follow(self, after: int) -> AsyncGenerator[FeedRows]:
         """See :class:`ArchivedFeed`."""
-        parts: list[pa.Table] = []
+        parts: list[pb.BookByOrderResponse] = []
 
         def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
             parts.clear()  # a change that was interrupted comes again
@@ -139,17 +208,18 @@ class ArchivedBooks(ArchivedFeed):
 
         async with aclosing(self._nodes.stream(open_stream, lambda: after)) as responses:
             async for response in responses:
-                parts.append(order_table(response))
+                parts.append(response)
                 if not response.more:
-                    after = response.sequence
-                    yield FeedRows(joined(parts), after, False)
+                    has_gap, after = parts[0].whole and response.sequence > after, response.sequence
+                    yield FeedRows(joined([*map(order_table, parts)]), after, has_gap)
                     parts.clear()
 
 
 class ArchiveProgress(msgspec.Struct, frozen=True):
     """What was written: ``rows`` new ones into ``file``, up to ``sequence``.
 
-    With ``missing`` nothing was written: the nodes have forgotten so many steps of the sequence.
+    Without a file, the archive lacks what came before ``sequence``: so many steps of it are ``missing``, or with 0, a
+    new archive begins there.  ``complete_since`` is the time at which that ends, or 0 if it is not known.
     """
 
     feed: str
@@ -158,12 +228,14 @@ class ArchiveProgress(msgspec.Struct, frozen=True):
     sequence: int
     file: str | None = None
     missing: int = 0
+    complete_since: int = 0
 
 
 class Archiver:
     """Writes one feed into its files.
 
-    ``on_progress`` is called after every write; ``every_s`` is the time between two.
+    ``on_progress`` is called after every write, and for every gap, also those of earlier runs.  ``every_s`` is the
+    time between two writes.
 
     Files are written on the event loop, because only other feeds wait for it.  On a thread, a write could go on after
     a cancellation.
@@ -179,24 +251,41 @@ class Archiver:
         self._waiting: list[FeedRows] = []
         self._rows = 0
 
-    async def run(self, *, once: bool) -> None:
-        """Follow the feed until cancelled, or with ``once`` until all that has happened so far is in the files.
-
-        What has arrived is written in any case.  Returns at the end of a delisted instrument.  RefusedError if the
-        files have more than the exchange.
-        """
+    async def check(self) -> None:
+        """Raise RefusedError unless the files are of this exchange."""
         feed, files = self._feed, self._files
         end = await feed.end()
-        if end is not None and end < files.span.sequence:
+        if files.cluster not in ("", feed.cluster):
+            raise _other_cluster(files.cluster, feed.cluster)
+        what, remedy = f"{feed.kind} of {feed.name}", "it is another one, or was restored from a backup"
+        if end is not None and end < files.sequence:
             raise RefusedError(
-                f"{feed.kind} of {feed.name}: the files go up to sequence {files.span.sequence}, but the exchange "
-                f"only to {end}; it is another one, or was restored from a backup: use another directory"
+                f"{what}: the files go up to sequence {files.sequence}, but the exchange only to {end}; "
+                f"{remedy}: use another directory"
             )
-        if once and end == files.span.sequence:
+        # A cluster gets its identity by an upgrade, but also by a restore.
+        if files.cluster != feed.cluster and (last := files.last_row()):
+            with suppress(GapError):
+                if not await feed.has_row(*last):
+                    raise RefusedError(f"{what}: the exchange lacks the last row; {remedy}: use another directory")
+
+    async def run(self, *, once: bool) -> None:
+        """After :meth:`check`, follow the feed until cancelled, or with ``once`` until now.
+
+        What has arrived is written in any case.  Returns at the end of a delisted instrument.
+        """
+        feed, files = self._feed, self._files
+        for gap in files.gaps:
+            self._tell(gap)
+        end = await feed.end()
+        files.cluster = feed.cluster
+        if once and end == files.sequence:
+            files.save()
             return
-        due_s = time.monotonic() + self._every_s
+        # The first piece is written at once: from then on, what the archive misses is a gap.
+        due_s = 0.0
         try:
-            async with aclosing(feed.follow(files.span.sequence)) as pieces:
+            async with aclosing(feed.follow(files.sequence)) as pieces:
                 async for piece in pieces:
                     self._take(piece)
                     if once and end is not None and piece.sequence >= end:
@@ -213,12 +302,16 @@ class Archiver:
     def _take(self, piece: FeedRows) -> None:
         if piece.has_gap:
             self._write()
-            missing = piece.sequence - self._files.span.sequence
-            if self._files.path is not None:  # a new archive begins where the nodes do
-                self._on_progress(ArchiveProgress(self._feed.kind, self._feed.name, 0, piece.sequence, missing=missing))
-            self._files.skip(piece.sequence)
+            gap = ArchiveGap(self._files.sequence, piece.sequence, piece.complete_since)
+            # A new archive begins where the nodes do.
+            self._tell(msgspec.structs.replace(gap, after=gap.until) if self._files.is_new else gap)
+            self._files.skip(gap)
         self._waiting.append(piece)
         self._rows += piece.rows.num_rows
+
+    def _tell(self, gap: ArchiveGap) -> None:
+        feed, missing = self._feed, gap.until - gap.after
+        self._on_progress(ArchiveProgress(feed.kind, feed.name, 0, gap.until, None, missing, gap.complete_since))
 
     def _write(self) -> None:
         if not self._waiting:
@@ -227,13 +320,24 @@ class Archiver:
         # finds out.  Another attempt could add the same rows once more.
         waiting, self._waiting, self._rows = self._waiting, [], 0
         sequence = waiting[-1].sequence
+        self._files.cluster = self._feed.cluster  # it gets one when it is upgraded
         rows = self._files.add(joined([piece.rows for piece in waiting]), sequence)
         if rows:
             self._on_progress(ArchiveProgress(self._feed.kind, self._feed.name, rows, sequence, str(self._files.path)))
 
 
+def _other_cluster(own: str, found: str) -> RefusedError:
+    return RefusedError(
+        f"the archive is of {cluster_name(own)}, but the nodes are of another one, {cluster_name(found)}; "
+        "correct --addresses, or after a restore use another directory, because ids are given a second time"
+    )
+
+
 class ArchiveSettings(msgspec.Struct, frozen=True):
-    """What to archive, and where: ``directory`` gets a directory for each feed."""
+    """What to archive, and where: ``directory`` gets a directory for each feed.
+
+    Without symbols and accounts it is everything.
+    """
 
     directory: Path
     symbols: Sequence[str]
@@ -252,50 +356,48 @@ async def archive(
     """Follow feeds until cancelled, or with ``once`` until now.  The first error ends all."""
     fs, lock_path = OsFileSystem(), settings.directory / ".lock"
     make_directory(fs, settings.directory)
-    lock = fs.create(lock_path)
+    lock, cluster = fs.create(lock_path), ClusterIdentity()
     try:
         if not fs.lock(lock):
             raise DataDirInUseError(f"{lock_path}: another process writes this archive")
         async with AsyncExitStack() as stack:
-            jobs = [
-                asyncio.create_task(
-                    Archiver(
-                        feed,
-                        ArchiveFiles(fs, settings.directory / feed.directory, feed.row_id),
-                        settings.every_s,
-                        on_progress,
-                    ).run(once=settings.once)
-                )
-                for feed in await _feeds(addresses, settings, tls, stack)
-            ]
+            feeds = await _feeds(addresses, settings, tls, cluster, stack)
+            files = [ArchiveFiles(fs, settings.directory, feed.directory, feed.row_id) for feed in feeds]
+            cluster.id = max(each.cluster for each in files)
+            # A wrong address is reported at once, not after the timeout for an outage.
+            async with ExchangeReader(addresses, tls=tls, cluster=cluster) as hasty:
+                await hasty.instruments()
+            archivers = [Archiver(*pair, settings.every_s, on_progress) for pair in zip(feeds, files, strict=True)]
+            for archiver in archivers:  # all of them, before any writes
+                await archiver.check()
+            jobs = [asyncio.create_task(archiver.run(once=settings.once)) for archiver in archivers]
             try:
                 await asyncio.gather(*jobs)
             finally:
                 for job in jobs:
                     job.cancel()
                 await asyncio.gather(*jobs, return_exceptions=True)
+    except WrongClusterError as error:
+        if not cluster.id:  # the addresses are of several clusters
+            raise
+        raise _other_cluster(error.expected, error.found) from error
     finally:
         fs.close(lock)
 
 
 async def _feeds(
-    addresses: str | Sequence[str], settings: ArchiveSettings, tls: str, stack: AsyncExitStack
+    addresses: str | Sequence[str], settings: ArchiveSettings, tls: str, cluster: ClusterIdentity, stack: AsyncExitStack
 ) -> list[ArchivedFeed]:
     """The feeds to follow; ``stack`` closes their connections."""
-
-    async def reader(account: int) -> ExchangeReader:
-        return await stack.enter_async_context(
-            ExchangeReader(addresses, account=account, timeout_s=_TIMEOUT_S, tls=tls)
-        )
-
-    async with ExchangeReader(addresses, tls=tls) as hasty:
-        await hasty.instruments()  # a wrong address is reported at once, not after the timeout for an outage
-    market, channels = await reader(0), Channels(tls)
+    reader = await stack.enter_async_context(ExchangeReader(addresses, timeout_s=_TIMEOUT_S, tls=tls, cluster=cluster))
+    if not (settings.symbols or settings.accounts):
+        return [ArchivedJournal(reader, kind) for kind in _EVERYTHING if kind != "books" or settings.has_books]
+    channels = Channels(tls, cluster=cluster)
     stack.push_async_callback(channels.close)
     nodes = FeedNodes(parse_addresses(addresses), channels, _TIMEOUT_S)
     symbols = dict.fromkeys(settings.symbols)  # two writers of one feed would disturb each other
     return [
-        *(ArchivedTrades(market, symbol) for symbol in symbols),
-        *(ArchivedBooks(market, symbol, nodes) for symbol in symbols if settings.has_books),
-        *[ArchivedReports(await reader(account), str(account)) for account in dict.fromkeys(settings.accounts)],
+        *(ArchivedTrades(reader, symbol) for symbol in symbols),
+        *(ArchivedBooks(reader, symbol, nodes) for symbol in symbols if settings.has_books),
+        *(ArchivedReports(reader.for_account(account), str(account)) for account in dict.fromkeys(settings.accounts)),
     ]

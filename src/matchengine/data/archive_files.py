@@ -1,17 +1,19 @@
 """The files of an archived feed: Parquet, one for each day, and more for a day with very many rows.
 
 Rules of this file.  Each file says where its rows begin and end in the feed.  It is replaced as a whole, so a crash
-leaves the old file or the new one, and the newest file tells where the feed goes on.  Rows have rising ids; those that
-are in a file already are not written again.  A column has the same decimal places in all files, because programs that
-read a whole directory take its type from the first one.
+leaves the old file or the new one.  Rows have rising ids; those that are in a file already are not written again.  A
+file of state has what rows cannot tell: the cluster, the gaps, and how far the feed has come without rows.  A gap is
+stored before the rows behind it, and a position after the rows before it.  All files have the same columns with the
+same decimal places, because programs that read a whole directory take the types from the first one.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 import pyarrow as pa
@@ -28,6 +30,8 @@ from matchengine.replication.storage.files import (
     read_file,
     replace_file,
 )
+
+T = TypeVar("T")
 
 #: Each file states the version of its format; a file that does not has the first.
 FORMAT_VERSION: Final = 1
@@ -51,88 +55,145 @@ class ArchivedSpan(msgspec.Struct, frozen=True):
     last_id: int = 0
 
 
+class ArchiveGap(msgspec.Struct, frozen=True):
+    """The sequences above ``after`` and up to ``until`` are lost; ``complete_since`` is a time, or 0 if unknown."""
+
+    after: int
+    until: int
+    complete_since: int = 0
+
+
+class _State(msgspec.Struct):
+    cluster: str
+    sequence: int
+    gaps: list[ArchiveGap]
+
+
 class _Format(msgspec.Struct):
-    """What every version keeps in a file's metadata, beside the fields of its span."""
+    """What every version keeps in the file of state and in a file's metadata, beside their other fields."""
 
     format: int = 1
 
 
 class ArchiveFiles:
-    """The files of one feed in ``directory``, whose rows have their ids in the column ``row_id``.
+    """The files of one feed in ``root / feed``, whose rows have their ids in the column ``row_id``.
 
-    ``span.sequence`` is where the feed goes on.  Methods raise OSError, CorruptionError for a damaged file, and
-    DataDirError for a file of a newer format.
+    Methods raise OSError, CorruptionError for a damaged file, and DataDirError for a file of a newer format.
     """
 
-    def __init__(self, fs: FileSystem, directory: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
-        self.span = ArchivedSpan()
+    def __init__(self, fs: FileSystem, root: Path, feed: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
         #: The newest file; None before the first.
         self.path: Path | None = None
         self._fs = fs
-        self._directory = directory
+        self._directory = directory = root / feed
+        # Not among the rows, where polars would take it for some.
+        self._state_path = root / ".state" / f"{feed}.json"
         self._row_id = row_id
         self._most_rows = most_rows
+        #: Of the newest file.
+        self._span, self._schema = ArchivedSpan(), pa.schema([])
         self._day, self._number, self._rows = "", 0, 0
-        self._is_behind_gap = False
+        make_directory(fs, self._state_path.parent)
+        if not fs.exists(directory) and fs.exists(self._state_path):  # it was removed, to begin again
+            fs.unlink(self._state_path)
+            fs.fsync_dir(self._state_path.parent)
         make_directory(fs, directory)
         if found := self._names():
             newest = found[-1]
             self._day, self._number, self.path = newest[1], int(newest[2]), directory / newest[0]
             rows = self._read(self.path)
-            self._rows, self.span = rows.num_rows, _span_of(self.path, rows)
+            self._rows, self._schema, self._span = rows.num_rows, rows.schema, _span_of(self.path, rows)
+        self._stored = self._read_state()
+        state = self._stored or _State("", 0, self._gaps_between_files())
+        #: Whether nothing was archived yet, not even that there are no rows.
+        self.is_new = self._stored is None and self.path is None
+        #: The identity of the cluster; empty if that has none, or no version that knows it has written the files.
+        self.cluster = state.cluster
+        self.gaps = [*state.gaps]
+        #: Where the feed goes on.
+        self.sequence = max(state.sequence, self._span.sequence)
         for name in fs.listdir(directory):
             if _UNFINISHED.fullmatch(name):
                 fs.unlink(directory / name)
 
     def add(self, rows: pa.Table, sequence: int) -> int:
         """Write rows up to a sequence, in order of their times; returns the number of new ones."""
-        new = rows.filter(pc.greater(rows[self._row_id], self.span.last_id))
+        new = rows.filter(pc.greater(rows[self._row_id], self._span.last_id))
         days = [*_days(new)]
+        if days:
+            self.save()  # no row is without its cluster
         for day, part in days:
             # Until the last day is written, the feed has to go on where it did before.
-            self._append(day, part, sequence if day == days[-1][0] else self.span.sequence)
-        if not days and self.path is not None and sequence > self.span.sequence and not self._is_behind_gap:
-            # Nodes forget the past, so the files have to follow the feed also when it has no rows.
-            span = ArchivedSpan(self.span.after, sequence, self.span.last_id)
-            self._write(self.path, self._read(self.path), span)
-            self.span = span
+            self._append(day, part, sequence if day == days[-1][0] else self.sequence)
+        self.sequence = max(self.sequence, sequence)
+        self.save()
         return int(new.num_rows)
 
-    def skip(self, sequence: int) -> None:
-        """Go on after a sequence, because what comes before is lost.  The next rows begin a new file."""
-        self.span = ArchivedSpan(sequence, sequence, self.span.last_id)
-        self._is_behind_gap = True
+    def skip(self, gap: ArchiveGap) -> None:
+        """Record that what comes next is lost.  The rows behind it begin a new file, and the position moves with them.
+
+        A new archive has lost nothing: it begins behind the gap.
+        """
+        if self.is_new:
+            self._span = ArchivedSpan(gap.until, gap.until)
+        else:
+            # After a crash before the next rows, the same gap comes again.
+            self.gaps = [*(each for each in self.gaps if each.after != gap.after), gap]
+            self.save()
+
+    def save(self) -> None:
+        """Store the cluster, the position and the gaps, if they have changed."""
+        state = _State(self.cluster, self.sequence, [*self.gaps])
+        if state != self._stored:
+            replace_file(self._fs, self._state_path, _encoded(state))
+        self._stored, self.is_new = state, False
+
+    def last_row(self) -> tuple[int, int] | None:
+        """The id and the time of the last row, if there is one."""
+        if self.path is None:
+            return None
+        return self._span.last_id, self._read(self.path, ["time"])["time"][-1].value
+
+    def _read_state(self) -> _State | None:
+        if not self._fs.exists(self._state_path):
+            return None
+        return _decoded(self._state_path, read_file(self._fs, self._state_path, _MOST_BYTES), _State)
+
+    def _gaps_between_files(self) -> list[ArchiveGap]:
+        """For files without a state, as earlier versions have left them."""
+        paths = [self._directory / name[0] for name in self._names()]
+        spans = [_span_of(path, self._read(path, columns=[])) for path in paths]
+        return [ArchiveGap(one.sequence, other.after) for one, other in pairwise(spans) if one.sequence < other.after]
 
     def _append(self, day: str, rows: pa.Table, sequence: int) -> None:
         last_id = rows[self._row_id][-1].as_py()
-        has_room = self._rows + rows.num_rows <= self._most_rows
-        known = rows.slice(0, 0) if self.path is None else self._read(self.path)
-        rows = widened(rows, known.schema)
-        if widened(known, rows.schema).schema != known.schema:
+        rows = _fitted(rows, self._schema)
+        if self.path is not None and rows.schema != self._schema:
             self._widen_files(rows.schema)
-        if (
-            self.path is not None
-            and day == self._day
-            and has_room
-            and not self._is_behind_gap
-            # Another version may have had other columns.
-            and known.column_names == rows.column_names
-        ):
-            path, after, rows = self.path, self.span.after, joined([known, rows])
+            rows = _fitted(rows, self._schema)
+        after = max([self._span.sequence, *(gap.until for gap in self.gaps)])
+        has_room = self._rows + rows.num_rows <= self._most_rows
+        if self.path is not None and day == self._day and has_room and after == self._span.sequence:
+            path, after, rows = self.path, self._span.after, joined([self._read(self.path), rows])
         else:
             self._number = self._number + 1 if day == self._day else 1
-            path, after = self._directory / f"{day}-{self._number:03}.parquet", self.span.sequence
-        span = ArchivedSpan(after, sequence, last_id)
+            path = self._directory / f"{day}-{self._number:03}.parquet"
+        span = ArchivedSpan(after, max(after, sequence), last_id)
         self._write(path, rows, span)
-        self.span = span
-        self.path, self._day, self._rows, self._is_behind_gap = path, day, rows.num_rows, False
+        self.path, self._day, self._span, self._schema, self._rows = path, day, span, rows.schema, rows.num_rows
 
     def _widen_files(self, schema: pa.Schema) -> None:
         """The newest file comes last, so that it tells after a crash that this has to be done again."""
         for name in self._names():
             path = self._directory / name[0]
-            rows = self._read(path)
-            self._write(path, widened(rows, schema), _span_of(path, rows))
+            stored = self._read(path)
+            rows = _fitted(stored, schema)
+            if rows.schema != schema:  # its numbers need more digits with the new places, so all files do
+                self._widen_files(rows.schema)
+                return
+            if rows.schema != stored.schema:
+                self._write(path, rows, _span_of(path, stored))
+        self._schema = schema
 
     def _names(self) -> list[re.Match[str]]:
         """Those of all files, the oldest first."""
@@ -141,36 +202,49 @@ class ArchiveFiles:
 
     def _write(self, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
         sink = pa.BufferOutputStream()
-        metadata = msgspec.json.encode({"format": FORMAT_VERSION, **msgspec.structs.asdict(span)})
-        pq.write_table(rows.replace_schema_metadata({_KEY: metadata}), sink, compression="zstd")
+        pq.write_table(rows.replace_schema_metadata({_KEY: _encoded(span)}), sink, compression="zstd")
         # pandas and Arrow pass over names with a point at the beginning.
         hidden = path.with_name(f".{path.name}")
         replace_file(self._fs, hidden, sink.getvalue().to_pybytes())
         publish(self._fs, hidden, path)
 
-    def _read(self, path: Path) -> pa.Table:
+    def _read(self, path: Path, columns: list[str] | None = None) -> pa.Table:
         try:
-            return pq.read_table(pa.BufferReader(read_file(self._fs, path, _MOST_BYTES)), use_threads=False)
+            file = pq.ParquetFile(pa.BufferReader(read_file(self._fs, path, _MOST_BYTES)))
+            return file.read(columns, use_threads=False)
         except pa.ArrowInvalid as error:
             raise CorruptionError(f"{path}: this is not a complete Parquet file: {error}") from error
 
 
-def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
-    metadata = (rows.schema.metadata or {}).get(_KEY, b"")
+def _fitted(rows: pa.Table, schema: pa.Schema) -> pa.Table:
+    """The rows with the columns of the schema, then their others.  Another version may have had different ones."""
+    known = {field.name: pa.nulls(rows.num_rows, field.type) for field in schema}
+    return widened(pa.table({**known, **dict(zip(rows.column_names, rows.columns, strict=True))}), schema)
+
+
+def _encoded(fields: msgspec.Struct) -> bytes:
+    return msgspec.json.encode({"format": FORMAT_VERSION, **msgspec.structs.asdict(fields)})
+
+
+def _decoded(path: Path, text: bytes, kind: type[T]) -> T:
     try:
-        version = msgspec.json.decode(metadata, type=_Format).format
+        version = msgspec.json.decode(text, type=_Format).format
         if version > FORMAT_VERSION:
             raise DataDirError(
                 f"{path}: format version {version}, but this version reads archives up to {FORMAT_VERSION}; "
                 "use a newer matchengine, or another directory"
             )
-        return msgspec.json.decode(metadata, type=ArchivedSpan)
+        return msgspec.json.decode(text, type=kind)
     except msgspec.DecodeError as error:
         raise CorruptionError(f"{path}: this file was not written by matchengine archive: {error}") from error
 
 
+def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
+    return _decoded(path, (rows.schema.metadata or {}).get(_KEY, b""), ArchivedSpan)
+
+
 def _days(rows: pa.Table) -> Iterator[tuple[str, pa.Table]]:
     """The rows of each day, in UTC."""
-    days = pc.strftime(rows["time"], "%Y-%m-%d")
-    for day in pc.unique(days).to_pylist():
-        yield day, rows.filter(pc.equal(days, day))
+    days = rows["time"].cast(pa.timestamp("ns")).cast(pa.date32(), safe=False)
+    for day in pc.unique(days):
+        yield day.as_py().isoformat(), rows.filter(pc.equal(days, day))

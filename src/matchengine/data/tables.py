@@ -117,12 +117,23 @@ def order_table(response: pb.BookByOrderResponse) -> pa.Table:
 def joined(tables: Sequence[pa.Table]) -> pa.Table:
     """All rows.  Decimals get the places of the table with the most, because a tick size may have changed."""
     schema = reduce(_wider, (table.schema for table in tables))
-    return pa.concat_tables([table.cast(schema) for table in tables])
+    tables = [widened(table, schema) for table in tables]
+    schema = reduce(_wider, (table.schema for table in tables))  # some may have needed more digits for those places
+    return pa.concat_tables([widened(table, schema) for table in tables])
 
 
 def widened(table: pa.Table, other: pa.Schema) -> pa.Table:
     """The table with at least as many decimal places as the columns of the same names have in ``other``."""
-    return table.cast(_wider(table.schema, other))
+    if table.schema == other:
+        return table
+    for place, field in enumerate(_wider(table.schema, other)):
+        if field.type != table.field(place).type:
+            try:
+                column = table[place].cast(field.type)
+            except pa.ArrowInvalid:
+                column = table[place].cast(_decimal(_WIDE_DIGITS, field.type.scale))
+            table = table.set_column(place, field.name, column)
+    return table
 
 
 def _wider(schema: pa.Schema, other: pa.Schema) -> pa.Schema:
