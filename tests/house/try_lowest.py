@@ -17,6 +17,7 @@ TESTS = (
     "tests/data",
     "tests/docs/test_notebook.py",
     "tests/examples/test_words.py",
+    "tests/export",
     "tests/integration/test_node_command.py",
     "tests/monitoring",
     "tests/replication/auth/test_cert_command.py",
