@@ -43,6 +43,26 @@ def check(addresses):
         ]
 
 
+def check_the_journal(addresses):
+    with ExchangeReader(addresses) as reader:
+        trades = data.trades(reader, "ACME")
+        middle = trades["time"][10].value
+        before, behind = data.trades(reader, "ACME", until=middle), data.trades(reader, "ACME", since=middle)
+        assert before["trade_id"].to_pylist() + behind["trade_id"].to_pylist() == trades["trade_id"].to_pylist()
+        assert behind["time"][0].value == middle
+        assert data.orders(reader).select(["cl_ord_id", "order_qty", "cum_qty", "avg_px"]).to_pylist() == [
+            {"cl_ord_id": 1, "order_qty": FILLS, "cum_qty": FILLS, "avg_px": Decimal("10.25")},
+            {"cl_ord_id": 2, "order_qty": 5, "cum_qty": 2, "avg_px": Decimal("10.375")},
+        ]
+        assert data.executions(reader, cl_ord_id=2)["liquidity"].to_pylist() == ["maker"]
+        made_here = data.candles(trades, "1d")
+        assert data.daily_statistics(reader, "ACME").select(made_here.column_names).equals(made_here)
+        pages = [*reader.pages(reader.past_reports, all_accounts=True, limit=7)]
+        copied = [row.message() for each in reader.drop_copy(until=pages[-1].index) for row in each.rows()]
+        assert copied == [report for page in pages for report in page.reports]
+        assert len(copied) > 3 * FILLS
+
+
 def send_a_file(addresses, directory):
     path = directory / "orders.csv"
     path.write_text(
@@ -62,6 +82,7 @@ def test_trades_executions_and_the_book_of_a_cluster(tmp_path):
         try:
             await cluster.start()
             await asyncio.to_thread(check, cluster.addresses)
+            await asyncio.to_thread(check_the_journal, cluster.addresses)
             await asyncio.to_thread(send_a_file, cluster.addresses, tmp_path)
         finally:
             await cluster.stop()

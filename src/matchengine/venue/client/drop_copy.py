@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_records import ReportRow, full_rows
 
 
@@ -43,7 +43,7 @@ class LogEntries:
     @property
     def count(self) -> int:
         """The number of reports; it does not translate them."""
-        return count_full_reports(self.packed)
+        return len(loops.split(self.packed))
 
     def rows(self) -> list[ReportRow]:
         """The reports of all accounts, in order.  Rejections have the ``sequence`` 0."""
