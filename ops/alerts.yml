@@ -120,6 +120,24 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full, or will be within four hours"
           action: Make room. A node stops when it cannot write its log.
 
+      - alert: MatchengineJournalOutgrowsDisk
+        expr: >-
+          matchengine_disk_free_bytes < (matchengine_journal_limit_bytes > 0) - matchengine_journal_bytes + 2e9
+          or predict_linear(matchengine_disk_free_bytes[6h], 3 * 86400) < 0 and matchengine_journal_limit_bytes == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has too little room for what its journal will keep"
+          action: Make room, or start the node with a smaller --journal-size. A node stops when it cannot write its journal.
+
+      - alert: MatchengineJournalIncomplete
+        expr: matchengine_journal_missing_entries > 0 and deriv(matchengine_journal_missing_entries[5m]) >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
+          action: Start the nodes that are down, and upgrade older ones. `matchengine cluster status` shows what each node has (docs/journal.md).
+
       - alert: MatchengineSessionsFull
         expr: matchengine_sessions / matchengine_sessions_limit > 0.8
         labels: {severity: warning}

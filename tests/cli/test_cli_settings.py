@@ -13,6 +13,7 @@ from matchengine.cli.node import reload_settings
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.hashicorp.raft_process import BINARY_VARIABLE, find_binary
 from matchengine.replication.config import NodeConfig
+from matchengine.venue.journal.retention import Retention
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -117,6 +118,24 @@ def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
     with pytest.warns(DeprecationWarning, match="feed_batches .* has no effect"):
         assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
     assert started[0].inner.journal._memory_bytes == 3 * 2**20
+
+
+@pytest.mark.parametrize(
+    ("lines", "retention"),
+    [
+        ("", Retention(4096 * 2**20, 30 * 86_400 * 10**9)),
+        ("journal_days = 0\njournal_size = 0", Retention()),
+        ("journal_days = 1\njournal_size = 2", Retention(2 * 2**20, 86_400 * 10**9)),
+        ('journal = "off"', None),
+    ],
+)
+def test_the_journal_is_on_with_limits_unless_the_settings_say_otherwise(tmp_path, monkeypatch, lines, retention):
+    started = []
+    monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
+    monkeypatch.setattr("matchengine.cli.node.run_process", lambda _config, machine, *_, **__: started.append(machine))
+    (tmp_path / "node.toml").write_text(lines)
+    assert main(["node", "--id", "a", "--data-dir", "d", "--config", str(tmp_path / "node.toml")]) == 0
+    assert started[0].keeper.retention == retention
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

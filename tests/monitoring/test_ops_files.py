@@ -112,6 +112,12 @@ CASES = {
     ),
     "Queue": (three("proposals_pending", "2000x40"), three("proposals_pending", "2000x35 0x5")),
     "DiskFull": (three("disk_free_bytes", "1e9x40"), three("disk_free_bytes", "1e10x40")),
+    "JournalOutgrowsDisk": (
+        three("disk_free_bytes", "5e9x40") | three("journal_limit_bytes", "4e9x40") | three("journal_bytes", "1e6x40"),
+        three("disk_free_bytes", "5e9x40") | three("journal_limit_bytes", "4e9x40") | three("journal_bytes", "3e9x40"),
+    ),
+    # The second is being repaired.
+    "JournalIncomplete": (three("journal_missing_entries", "900x80"), three("journal_missing_entries", "900-10x80")),
     "SessionsFull": (
         three("sessions", "4000x40") | three("sessions_limit", "4096x40"),
         three("sessions", "40x40") | three("sessions_limit", "4096x40"),
@@ -131,7 +137,7 @@ def rule_test(alert, series, *, fires):
     data = [{"series": name.replace("{", '{job="matchengine",'), "values": values} for name, values in series.items()]
     asked = f'count(ALERTS{{alertname="Matchengine{alert}",alertstate="firing"}}) > bool 0'
     expected = [{"labels": "{}", "value": 1}] if fires else []
-    when = "20m" if alert == "Failures" else "10m"
+    when = "20m" if alert in ("Failures", "JournalIncomplete") else "10m"
     return {
         "interval": "15s",
         "name": f"{alert} {fires}",

@@ -25,6 +25,7 @@ from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
+from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.config import BACKEND_TIMING, COUNTS, NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
@@ -34,6 +35,7 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import read_toml
 from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import exchange_services
 
 # --- settings ------------------------------------------------------------------------------
@@ -87,6 +89,7 @@ def _one_escape(pair: re.Match[str]) -> str:
 
 logger = logging.getLogger(__name__)
 PREFIX: Final = "MATCHENGINE_NODE_"
+_DAY_NS: Final = 86_400 * 10**9
 app = App(name="node", config=(Variables(PREFIX, command=False), settings_file), result_action="return_value")
 
 
@@ -107,6 +110,9 @@ def node(
     insecure: Annotated[bool, Parameter(negative="")] = False,
     connections: Whole = 4096,
     client_orders: Whole = 0,
+    journal: Literal["on", "off"] = "on",
+    journal_days: Annotated[int, whole(0, 36_500)] = 30,
+    journal_size: Annotated[int, whole(0, 10**9)] = 4096,
     feed_memory: Annotated[int, whole(1, 65_536)] = 64,
     feed_batches: Annotated[int, whole(1, 10**9)] = compat.FEED_BATCHES,
     client_calls: Whole = 1000,
@@ -141,7 +147,7 @@ def node(
     id
         The node's id, unique in the cluster. A data directory belongs to one id.
     data_dir
-        Directory for the log and the snapshots.
+        Directory for the log, the snapshots and the journal.
     address
         host:port at which clients and other nodes reach this node.
     listen
@@ -167,8 +173,14 @@ def node(
         Maximum number of connections. Beyond it, those that have sent the least are ended.
     client_orders
         Maximum orders per second from one client, so that it does not slow down the others; 0 for no limit.
+    journal
+        `on` keeps past orders, executions and trades in `data_dir`; `off` only the newest, in memory.
+    journal_days
+        Days for which the journal keeps them; 0 for no limit.
+    journal_size
+        MiB that the journal may take, above which it deletes the oldest entries; 0 for no limit.
     feed_memory
-        MiB of recent reports and trades that the node remembers, so that clients can resume after an interruption.
+        MiB of the journal's newest entries that stay in memory; with `--journal off`, all that the node remembers.
     feed_batches
         Has no effect.
     client_calls
@@ -233,7 +245,11 @@ def node(
         logger.warning(text, {"address": metrics})
     if until_eof:
         stop_at_eof()
-    machine = SessionMachine(RecordedExchange(secrets.randbits(63), feed_memory * 2**20, feed_batches))
+    retention = Retention(journal_size * 2**20 or MAX_INT64, journal_days * _DAY_NS or MAX_INT64)
+    exchange = RecordedExchange(
+        secrets.randbits(63), feed_memory * 2**20, feed_batches, retention=retention if journal == "on" else None
+    )
+    machine = SessionMachine(exchange)
     return run_process(node_config, machine, serve(exchange_services), reload=lambda: reload_settings(settings))
 
 

@@ -8,6 +8,8 @@ from matchengine.replication.storage.backup_file import (
     backup_chunks,
     read_header,
     read_state,
+    unpack_files,
+    with_files,
     write_backup,
 )
 
@@ -104,3 +106,29 @@ def test_an_unfinished_backup_leaves_nothing(tmp_path):
     with pytest.raises(StorageError, match="damaged or incomplete"):
         write_backup(tmp_path / "x", lambda file: file.write(next(backup_chunks(HEADER, STATE))))
     assert not list(tmp_path.iterdir())
+
+
+def with_journal(tmp_path, files):
+    for name, data in files.items():
+        (tmp_path / name).write_bytes(data)
+    written(tmp_path / "plain")
+    chunks = with_files(tmp_path / "plain", [tmp_path / name for name in files])
+    return write_backup(tmp_path / "x", lambda file: file.writelines(chunks))
+
+
+@pytest.mark.parametrize("files", [{}, {"empty": b"", "1-2.segment": b"y" * 2_000_001, "block": bytes(512)}])
+def test_files_come_back_beside_the_state(tmp_path, files):
+    assert with_journal(tmp_path, files).format == "matchengine backup 2"
+    assert b"".join(read_state(tmp_path / "x")) == b"".join(STATE)
+    steps = []
+    unpack_files(tmp_path / "x", tmp_path / "out", lambda done, total: steps.append(done / total))
+    assert {each.name: each.read_bytes() for each in (tmp_path / "out").iterdir()} == files
+    assert all(each.stat().st_mode & 0o777 == 0o600 for each in (tmp_path / "out").iterdir())
+    assert len(steps) == len(files) and steps == sorted(steps)
+
+
+def test_a_file_without_a_plain_name_is_refused(tmp_path):
+    with_journal(tmp_path, {"..up": b"x"})
+    with pytest.raises(ValueError, match=r"not a backup: '\.\.up' is not a plain file"):
+        unpack_files(tmp_path / "x", tmp_path / "out", print)
+    assert not list((tmp_path / "out").iterdir())

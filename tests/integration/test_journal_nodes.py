@@ -1,0 +1,102 @@
+"""Processes of ``matchengine node`` keep every trade: through kills, restarts, a replaced member and an upgrade."""
+
+import asyncio
+import json
+
+import pytest
+from fleet import Fleet
+from tests.integration.conftest import SOURCES, run_process
+
+from command_line import run_here
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import NodeProcess, free_addresses
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.v1.journal_pb2 import JournalStatusRequest, TradeQuery
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+
+pytestmark = [pytest.mark.integration, pytest.mark.long]
+
+
+async def trade(client, number):
+    await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=2 * number)
+    await client.new_order("ACME", SELL, "1", "1.00", cl_ord_id=2 * number + 1)
+
+
+async def trades_at(cluster, node):
+    """The ids of the trades that this node has when nothing is missing, and from when on they are complete."""
+    channels, found = Channels(cluster.tls), []
+    stub = JournalStub(channels.get(node.address))
+
+    async def is_repaired():
+        return not (await stub.Status(JournalStatusRequest())).missing
+
+    async def answers():
+        found[:] = await asyncio.gather(stub.Trades(TradeQuery(symbol="ACME")), return_exceptions=True)
+        return not isinstance(found[0], Exception)
+
+    try:
+        await cluster.caught_up(node)
+        await cluster.until(f"{node.id} lacks nothing", is_repaired)
+        await cluster.until(f"{node.id} knows a leader", answers)
+    finally:
+        await channels.close()
+    return [each.trade_id for each in found[0].trades], found[0].complete_since
+
+
+@pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
+def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, request, monkeypatch, engine):
+    if engine is ClusterEngine.HASHICORP:
+        request.getfixturevalue("go_programs")
+    monkeypatch.setenv("MATCHENGINE_NODE_TRAILING_ENTRIES", "0")
+    certs = tmp_path / "certs"
+    for words in ("ca", *(f"node node{number}" for number in range(1, 5)), "client operator --role admin"):
+        assert run_here("cert", *words.split(), "--dir", certs).code == 0
+
+    async def scenario():
+        cluster = LocalCluster(3, tmp_path, engine, "fast", certificates=certs)
+        try:
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses, tls=cluster.tls, timeout_s=120) as client:
+                await client.add_instrument("ACME", "0.01", "1")
+                for number, victim in enumerate(cluster.nodes):
+                    await trade(client, 2 * number + 1)
+                    victim.kill()
+                    await trade(client, 2 * number + 2)
+                    for other in (node for node in cluster.nodes if node is not victim):
+                        await cluster.admin.snapshot(other.address)
+                    victim.start()
+                    await cluster.caught_up(victim)
+            settings = {"engine": cluster.nodes[0].engine, "profile": "fast", "tls": str(certs / "node4")}
+            new = NodeProcess("node4", free_addresses(1)[0], tmp_path, bootstrap=False, **settings)
+            await cluster.replace(cluster.nodes[0], new)
+            for node in cluster.nodes:
+                assert await trades_at(cluster, node) == ([1, 2, 3, 4, 5, 6], 0), node.last_words()
+            assert "the journal is complete" in new.log.read_text()
+        finally:
+            await cluster.stop()
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("release", ["old_program", "machine_level_6_program"])
+def test_a_directory_of_a_release_says_from_when_it_is_complete(tmp_path, request, release):
+    async def scenario():
+        cluster = Fleet(1, tmp_path, request.getfixturevalue(release))
+        (node,) = cluster.nodes
+        try:
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+                await client.add_instrument("ACME", "0.01", "1")
+                await trade(client, 1)
+                await cluster.admin.snapshot(node.address)
+                await trade(client, 2)
+            await cluster.move(node, SOURCES)
+            await cluster.admin.upgrade(node.address)
+            ids, since = await trades_at(cluster, node)
+            shown = await asyncio.to_thread(run_process, "cluster", "status", "--json", "--addresses", node.address)
+        finally:
+            await cluster.stop()
+        assert ids == [2] and json.loads(shown.out)["journal"]["complete_since"] == since > 0
+
+    asyncio.run(scenario())

@@ -1,0 +1,163 @@
+"""Which journal a node takes for its own, and what a snapshot, a restore and a failing disk do to it."""
+
+import errno
+import shutil
+import stat
+
+import pytest
+
+from matchengine.errors import DataDirError, StorageError
+from matchengine.exchange.codec import pack_batch
+from matchengine.replication.contracts.keeper import run_now
+from matchengine.replication.raft.types import Entry, EntryType
+from matchengine.replication.storage.files import OsFileSystem
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.retention import Retention
+
+OURS, THEIRS = "00000000000000aa", "00000000000000bb"
+
+
+class Life:
+    """One run of a node, as its applier drives the exchange.  Entry n has the time n seconds, unless told otherwise."""
+
+    def __init__(self, directory, snapshot=None, *, node="a", cluster=OURS, fs=None):
+        self.exchange = RecordedExchange(retention=Retention(), fs=fs)
+        self.keeper = self.exchange.keeper
+        self.keeper.open(directory, node, lambda: cluster)
+        self.restore(*snapshot or (0, None))
+
+    def restore(self, index, chunks):
+        if chunks is not None:
+            self.exchange.restore(chunks)
+        run_now(self.keeper.resume(index))
+
+    def apply(self, *indexes, later_ns=0):
+        for index in indexes:
+            stamp = index * 10**9 + later_ns
+            self.exchange.apply([Entry(index, 1, EntryType.COMMAND, pack_batch(b""), appended_at=stamp, level=7)])
+            run_now(self.keeper.passed(index))
+        return self
+
+    def snapshot(self, index, committed=None):
+        chunks = list(self.exchange.snapshot())
+        run_now(self.keeper.seal(index, index if committed is None else committed))
+        return index, chunks
+
+    @property
+    def indexes(self):
+        return [batch.index for part in self.keeper.journal.view.parts for batch in part.batches(0)]
+
+    @property
+    def missing(self):
+        return [(gap.after, gap.until) for gap in self.keeper.journal.view.missing]
+
+
+def test_a_snapshot_makes_the_journal_durable_for_its_owner_only(tmp_path):
+    snapshot = Life(tmp_path).apply(1, 2).snapshot(2)
+    again = Life(tmp_path, snapshot)
+    assert (again.indexes, again.missing) == ([1, 2], [])
+    files = [tmp_path / "journal", *(tmp_path / "journal").iterdir()]
+    assert [stat.S_IMODE(each.stat().st_mode) for each in files] == [0o700, 0o600, 0o600]
+
+
+def test_what_is_behind_the_snapshot_comes_from_the_log_again(tmp_path):
+    first = Life(tmp_path).apply(1, 2)
+    older = first.snapshot(2)
+    first.apply(3, 4).snapshot(4)
+    again = Life(tmp_path, older)
+    assert again.indexes == [1, 2]
+    # As after a recovery from a shorter log.
+    assert Life(tmp_path, again.apply(4, later_ns=-5).snapshot(4)).indexes == [1, 2, 4]
+
+
+@pytest.mark.parametrize("index", [3, 6])
+def test_a_snapshot_may_get_another_index_among_entries_without_commands(tmp_path, index):
+    _, chunks = Life(tmp_path).apply(1, 2).snapshot(4)
+    again = Life(tmp_path, (index, chunks))
+    assert (again.apply(7).indexes, again.missing) == ([1, 2, 7], [])
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+def test_an_installed_snapshot_leaves_a_missing_range_and_a_checkpoint(tmp_path, crashes):
+    installed = Life(tmp_path / "leader").apply(1, 2, 3, 4).snapshot(4)
+    follower = Life(tmp_path / "follower").apply(1, 2)
+    follower.snapshot(2)
+    if crashes:
+        follower = Life(tmp_path / "follower", installed)
+    else:
+        follower.restore(*installed)
+    assert (follower.indexes, follower.missing) == ([1, 2], [(2, 4)])
+    assert [each.entry for each in follower.keeper.journal.view.checkpoints] == [4]
+
+
+def test_entries_that_a_recovery_has_forced_go_if_another_survivor_sends_its_snapshot(tmp_path):
+    installed = Life(tmp_path / "other").apply(1, 2).apply(3, 4, 5, later_ns=7).snapshot(5)
+    survivor = Life(tmp_path / "own").apply(1, 2)
+    survivor.snapshot(2)
+    survivor.restore(*survivor.apply(3, 4).snapshot(4, committed=2))
+    assert survivor.indexes == [1, 2, 3, 4]
+    survivor.restore(*installed)
+    assert (survivor.indexes, survivor.missing) == ([1, 2], [(2, 5)])
+
+
+@pytest.mark.parametrize(
+    ("written", "opened", "later_ns", "words"),
+    [
+        ({"cluster": THEIRS}, {}, 0, f"belongs to another cluster, {THEIRS}"),
+        ({"cluster": THEIRS}, {"cluster": ""}, 0, "belongs to another cluster"),
+        ({"cluster": "", "node": "b"}, {"cluster": ""}, 0, "belongs to node 'b'"),
+        ({"cluster": ""}, {"cluster": ""}, 1, "records another history"),
+    ],
+)
+def test_a_foreign_journal_stops_the_node_and_stays_as_it_is(tmp_path, written, opened, later_ns, words):
+    snapshot = Life(tmp_path / "own", **opened).apply(1, 2).snapshot(2)
+    foreign = Life(tmp_path / "foreign", **written).apply(1, 2, later_ns=later_ns)
+    foreign.snapshot(2)
+    foreign.apply(3).snapshot(3)
+    files = {each: each.read_bytes() for each in (tmp_path / "foreign/journal").iterdir()}
+    with pytest.raises(DataDirError, match=f"{words}.*move the directory away"):
+        Life(tmp_path / "foreign", snapshot, **opened)
+    assert {each: each.read_bytes() for each in (tmp_path / "foreign/journal").iterdir()} == files
+
+
+def test_a_copy_from_another_member_is_taken(tmp_path):
+    snapshot = Life(tmp_path / "b", node="b").apply(1, 2).snapshot(2)
+    shutil.copytree(tmp_path / "b", tmp_path / "a")
+    assert Life(tmp_path / "a", snapshot).indexes == [1, 2]
+
+
+def test_a_lost_owner_can_be_written_again_as_the_error_says(tmp_path):
+    snapshot = Life(tmp_path).apply(1, 2).snapshot(2)
+    (tmp_path / "journal/owner.json").unlink()
+    with pytest.raises(DataDirError, match=r'write \{"node_id":"a"\} into it'):
+        Life(tmp_path, snapshot)
+    (tmp_path / "journal/owner.json").write_text('{"node_id":"a"}')
+    assert Life(tmp_path, snapshot).indexes == [1, 2]
+
+
+class FillingDisk(OsFileSystem):
+    is_full = False
+
+    def pwrite(self, handle, data, offset):
+        if self.is_full:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return super().pwrite(handle, data, offset)
+
+
+def test_a_failed_write_names_the_remedy_and_is_final(tmp_path):
+    disk = FillingDisk()
+    life = Life(tmp_path, fs=disk).apply(1)
+    disk.is_full = True
+    with pytest.raises(StorageError, match=r"journal: .*No space left on device; free disk space, then restart"):
+        life.snapshot(1)
+    disk.is_full = False
+    with pytest.raises(StorageError, match="earlier failure"):
+        life.snapshot(1)
+
+
+def test_nothing_is_written_once_the_directory_is_released(tmp_path):
+    life = Life(tmp_path).apply(1)
+    life.keeper.close()
+    with pytest.raises(StorageError, match="released"):
+        life.snapshot(1)
+    assert [each.name for each in (tmp_path / "journal").iterdir()] == ["owner.json"]

@@ -1,0 +1,307 @@
+"""Real nodes on both backends keep the same journal through restarts, snapshots, new members and damage."""
+
+import asyncio
+import contextlib
+import shutil
+
+import grpc
+import pytest
+from backend_nodes import TIMEOUT_S, leads, reads, until
+from tests.integration.conftest import run_process
+
+from command_line import run_here
+from matchengine.cluster.processes import free_addresses
+from matchengine.errors import GapError, NothingNewError, StoppedError, StorageError
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.replication.raft.settings import Timing
+from matchengine.replication.sessions import SessionMachine
+from matchengine.service import exchange_services, serve
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue import journal_repair
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.retention import Retention
+from matchengine.venue.server import journal_upkeep
+
+#: The only voter cannot lose an election.
+TIMING = Timing("test", 10, 20, 100, 100, 100, 10)
+BOTH = pytest.mark.parametrize("engine", ["matchengine", pytest.param("hashicorp", marks=pytest.mark.long)])
+
+
+class Venue:
+    """Nodes of an exchange in this process.  ``a`` founds it and is the only voter; a snapshot cuts the whole log."""
+
+    def __init__(self, directory, engine):
+        self.directory, self.engine, self.nodes, self.trades = directory, engine, {}, 0
+
+    async def start(self, name, *, is_on=True, address="", **more):
+        address = address or (self.nodes[name].config.address if name in self.nodes else free_addresses(1)[0])
+        more |= {"bootstrap": name == "a", "timing": TIMING, "engine": self.engine, "trailing_entries": 0}
+        config = NodeConfig(name, address, self.directory / name, **more)
+        exchange = RecordedExchange(retention=Retention() if is_on else None)
+        node = self.nodes[name] = RaftNode(config, SessionMachine(exchange), [serve(exchange_services)])
+        await node.start()
+        if name == "a":
+            await leads(node)
+        return node
+
+    async def restart(self, name, **more):
+        await self.nodes[name].stop()
+        await reads(await self.start(name, **more))
+
+    async def join(self, name, **more):
+        node = await self.start(name, **more)
+        await self.nodes["a"].change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, name, node.config.address))
+        await reads(node)
+
+    async def trade(self, count=2, name="a"):
+        async with ExchangeClient([self.nodes[name].config.address]) as client:
+            if not self.trades:
+                await client.add_instrument("ACME", "0.01", "1")
+            for _ in range(count):
+                self.trades += 1
+                await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=2 * self.trades)
+                await client.new_order("ACME", SELL, "1", "1.00", cl_ord_id=2 * self.trades + 1)
+
+    async def snapshot(self, name="a"):
+        await reads(self.nodes[name])
+        with contextlib.suppress(NothingNewError):
+            await self.nodes[name].group.snapshot()
+
+    def journal(self, name):
+        return self.nodes[name].machine.inner.journal
+
+    async def repaired(self, name):
+        await reads(self.nodes[name])
+        await until(lambda: not self.journal(name).view.missing)
+
+    @contextlib.asynccontextmanager
+    async def stub(self, name):
+        async with grpc.aio.insecure_channel(self.nodes[name].config.address) as channel:
+            yield JournalStub(channel)
+
+    async def status(self, name):
+        async with self.stub(name) as stub:
+            return await stub.Status(pb.JournalStatusRequest())
+
+    async def trade_ids(self, name):
+        """What this node alone answers, and from when on that is complete."""
+        await reads(self.nodes[name])
+        async with self.stub(name) as stub:
+            page = await stub.Trades(pb.TradeQuery(symbol="ACME"))
+        return [trade.trade_id for trade in page.trades], page.complete_since
+
+    async def batches(self, name):
+        request = pb.BatchesRequest(until=await reads(self.nodes[name]), commands=True, reports=True, updates=True)
+        async with self.stub(name) as stub:
+            return [batch async for response in stub.Batches(request) for batch in response.batches]
+
+    async def has_everything(self, name):
+        await self.repaired(name)
+        assert await self.trade_ids(name) == (list(range(1, self.trades + 1)), 0)
+
+    def damage(self, name):
+        """Flip a byte in the node's newest segment."""
+        file = self.directory / name / "journal" / self.journal(name).view.segments[-1].name
+        data = bytearray(file.read_bytes())
+        data[0] ^= 1
+        file.write_bytes(data)
+
+
+@pytest.fixture(scope="module")
+def runner():
+    with asyncio.Runner() as runner:
+        yield runner
+
+
+@pytest.fixture
+def play(tmp_path, runner, request, monkeypatch):
+    monkeypatch.setattr(journal_upkeep, "_POLL_S", 0.02)
+    monkeypatch.setattr(journal_upkeep, "_SCRUB_S", 0.05)
+
+    def run(scenario, engine="matchengine"):
+        if engine != "matchengine":
+            request.getfixturevalue("go_programs")
+        venue = Venue(tmp_path, engine)
+
+        async def bounded():
+            try:
+                async with asyncio.timeout(TIMEOUT_S):
+                    await scenario(venue)
+            finally:
+                await asyncio.gather(*(node.stop() for node in venue.nodes.values()))
+
+        runner.run(bounded())
+
+    return run
+
+
+@BOTH
+@pytest.mark.parametrize("level", [None, pytest.param(Levels(0, 0), marks=pytest.mark.long)])
+def test_a_restart_behind_a_snapshot_forgets_nothing(play, engine, level):
+    async def scenario(venue):
+        await venue.start("a", feature_level=level)
+        await venue.trade()
+        await venue.snapshot()
+        await venue.trade()
+        before = await venue.batches("a")
+        await venue.restart("a")
+        assert not venue.journal("a").view.gaps
+        assert await venue.batches("a") == before and sum(bool(batch.reports) for batch in before) == 8
+
+    play(scenario, engine)
+
+
+@BOTH
+def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(play, engine, monkeypatch):
+    monkeypatch.setattr(journal_repair, "TABLE_BYTES", 1)
+
+    async def scenario(venue):
+        await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        await venue.join("b")
+        assert venue.nodes["b"].machine.inner.keeper.owner.first_entry > 0
+        await venue.has_everything("b")
+        await venue.snapshot("b")
+        await venue.nodes["b"].stop()
+        await venue.trade()
+        await venue.snapshot()
+        await venue.start("b")
+        await venue.has_everything("b")
+        assert await venue.batches("b") == await venue.batches("a")
+        assert len(venue.journal("b").view.checkpoints) == 2  # one for each installed snapshot
+
+    play(scenario, engine)
+
+
+@BOTH
+def test_damage_is_found_without_a_reader_and_repaired_when_a_node_has_the_range(play, engine, caplog):
+    async def scenario(venue):
+        await venue.start("a")
+        await venue.join("b")
+        await venue.trade()
+        for name in "ab":
+            await venue.snapshot(name)
+        await venue.nodes["b"].stop()
+        venue.damage("a")
+        await until(lambda: "keeps asking the other nodes: b: it does not answer" in caplog.text)
+        assert (await venue.status("a")).missing and "is damaged" in caplog.text
+        await venue.start("b")
+        await venue.has_everything("a")
+
+    play(scenario, engine)
+
+
+def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_less_often(play, monkeypatch, caplog):
+    rounds, copy = [], journal_upkeep._copy_from_members
+
+    async def counted(node, keeper):
+        rounds.append(asyncio.get_running_loop().time())
+        return await copy(node, keeper)
+
+    monkeypatch.setattr(journal_upkeep, "_copy_from_members", counted)
+
+    async def scenario(venue):
+        await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        venue.damage("a")
+        await until(lambda: len(rounds) >= 6)
+        assert rounds[5] - rounds[4] >= 16 * journal_upkeep._POLL_S
+        assert caplog.text.count("none of them has these") == 1
+        assert (await venue.status("a")).missing and list((venue.directory / "a/journal").glob("*.damaged"))
+
+    play(scenario)
+
+
+def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_checkpoint(play):
+    async def scenario(venue):
+        await venue.start("a", is_on=False)
+        await venue.trade()
+        await venue.snapshot()
+        assert not (venue.directory / "a/journal").exists()
+        await venue.restart("a")
+        await venue.trade()
+        await venue.snapshot()
+        await venue.join("b")
+        await venue.repaired("a")
+        await venue.repaired("b")
+        old, new = await venue.status("a"), await venue.status("b")
+        assert (new.dropped, new.complete_since) == (old.dropped, old.complete_since) and old.complete_since
+        assert await venue.trade_ids("b") == await venue.trade_ids("a") == ([3, 4], old.complete_since)
+        async with venue.stub("b") as stub:
+            oldest = (await stub.Checkpoints(pb.CheckpointsRequest())).checkpoints[0]
+            engine = MatchingEngine()
+            engine.restore([each.data async for each in stub.Checkpoint(pb.CheckpointRequest(index=oldest.index))])
+            assert (oldest.index, engine.totals()) == (old.dropped, (0, 4, 2))
+            with pytest.raises(grpc.aio.AioRpcError, match="keeps no checkpoint at entry 1"):
+                await stub.Checkpoint(pb.CheckpointRequest(index=1)).read()
+
+    play(scenario)
+
+
+def test_a_recovery_keeps_the_journal(play):
+    async def scenario(venue):
+        node = await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        await venue.trade()
+        await node.stop()
+        (venue.directory / "a/peers.json").write_text(f'[{{"id": "a", "address": "{node.config.address}"}}]')
+        await venue.restart("a")
+        await venue.restart("a")
+        assert not venue.journal("a").view.gaps
+        await venue.has_everything("a")
+
+    play(scenario)
+
+
+def test_a_node_stops_when_it_cannot_write_its_journal_and_loses_nothing(play):
+    async def scenario(venue):
+        node = await venue.start("a")
+        await venue.trade()
+        shutil.move(venue.directory / "a/journal", venue.directory / "away")
+        with pytest.raises(StoppedError):
+            await venue.snapshot()
+        with pytest.raises(StorageError, match=r"journal.*check the disk"):
+            await node.wait_stopped()
+        shutil.move(venue.directory / "away", venue.directory / "a/journal")
+        await venue.start("a")
+        await venue.has_everything("a")
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("options", [["--journal"], pytest.param([], marks=pytest.mark.long)])
+def test_a_restored_cluster_has_the_journal_of_its_backup_or_says_from_when_it_is_complete(play, options):
+    async def scenario(venue):
+        old, file = await venue.start("a"), venue.directory / "backup"
+        await venue.trade()
+        saved = await asyncio.to_thread(run_process, "backup", file, *options, "--addresses", old.config.address)
+        assert saved.code == 0, saved.err
+        assert file.read_bytes().startswith(b'{"format":"matchengine backup %d"' % (1 + len(options)))
+        assert sorted(each.name for each in venue.directory.iterdir()) == ["a", "backup"]
+        await venue.trade()
+        await old.stop()
+        (address,) = free_addresses(1)
+        made = run_here("restore", file, "--id", "c", "--address", address, "--data-dir", venue.directory / "c")
+        assert ("its journal is complete\n" if options else "its journal is complete since 20") in made.out
+        await leads(await venue.start("c", address=address))
+        venue.trades = 2
+        await venue.trade(1, "c")
+        await venue.repaired("c")
+        if options:
+            await venue.has_everything("c")
+            return
+        assert (await venue.trade_ids("c"))[0] == [3]
+        async with ExchangeReader([address]) as reader:
+            with pytest.raises(GapError, match="no longer kept, complete since"):
+                await reader.past_trades("ACME", first_trade_id=1)
+
+    play(scenario)
