@@ -139,15 +139,15 @@ def _price_and_attributes(order: pb.OrderResponse) -> str:
     if order.found:
         # A stop price moves and is reached, and the other leg ends, without a change of the attributes.
         shown.stop_price, shown.trail, shown.partner = order.stop_price, order.trail, 0
-    prices = [_peg(shown), order.price or ("" if shown.peg else "market")]
+    prices = [order.price or "market"]
+    if order.peg:
+        prices, shown.peg, shown.floating = [_peg(order), order.price], pb.PEG_NONE, False
     other_leg = f"or exchange id {order.partner_order_id}" * bool(order.partner_order_id)
-    shown.peg = pb.PEG_NONE
     return ", ".join(filter(None, (*prices, *attributes(shown), other_leg)))
 
 
-def _peg(report: pb.Report) -> str:
-    name = _words(pb.Peg.Name(report.peg).removeprefix("PEG_")) if report.peg else ""
-    return f"{name} {report.peg_offset}" if name and report.peg_offset else name
+def _peg(order: pb.OrderResponse | pb.Report) -> str:
+    return f"{_words(pb.Peg.Name(order.peg).removeprefix('PEG_'))} {order.peg_offset}".strip()
 
 
 def attributes(report: pb.Report) -> list[str]:
@@ -158,7 +158,7 @@ def attributes(report: pb.Report) -> list[str]:
     elif report.time_in_force not in (pb.TIME_IN_FORCE_UNSPECIFIED, pb.TIME_IN_FORCE_GTC):
         time_in_force = _words(pb.TimeInForce.Name(report.time_in_force).removeprefix("TIME_IN_FORCE_"))
     found = (
-        _peg(report),
+        report.peg and f"peg {_peg(report)}",
         report.floating and "floating",
         report.stop_price and f"stop {report.stop_price}",
         report.trail and f"trail {report.trail}",

@@ -22,6 +22,7 @@ from matchengine.replication.host import host
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.types import Server
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.service import exchange_services, serve
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -76,6 +77,19 @@ def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(play, level):
                     await call
                 assert (raised.value.expected, raised.value.found) == (old.cluster_id, new.cluster_id)
         assert await bids(new) == []
+
+    play(scenario)
+
+
+def test_a_read_for_a_given_cluster_is_not_served_by_a_node_that_ignores_the_identity(play, monkeypatch):
+    """As those of older versions do."""
+    monkeypatch.setattr(OtherClusters, "service", lambda *_: None)
+
+    async def scenario(found):
+        node = await found()
+        async with ExchangeReader(node.config.address, cluster=ClusterIdentity("a" * 16)) as reader:
+            with pytest.raises(WrongClusterError, match=f"cluster {node.cluster_id}, not for cluster aaaa"):
+                await reader.executions(first=5)
 
     play(scenario)
 

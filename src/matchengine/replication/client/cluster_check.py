@@ -83,7 +83,7 @@ async def is_usable(address: str, status: StatusResponse, addresses: Sequence[st
 
 
 async def confirm_cluster(address: str, addresses: Sequence[str], channels: Channels) -> bool:
-    """Whether the first response of a stream from ``address`` may be used; WrongClusterError as above."""
+    """Whether the first response of a client or a stream from ``address`` may be used; errors as above."""
     status = await status_at(address, channels) if channels.cluster.id else None
     if status is not None and not await is_usable(address, status, addresses, channels):
         return False

@@ -20,7 +20,13 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import learn_cluster, notice_upgrade, require_cluster, status_at
+from matchengine.replication.client.cluster_check import (
+    confirm_cluster,
+    learn_cluster,
+    notice_upgrade,
+    require_cluster,
+    status_at,
+)
 from matchengine.replication.client.grpc_calls import Calls, is_silence, may_retry, refusal
 from matchengine.replication.client.leader_search import LeaderSearch, pause_s
 from matchengine.replication.client.waiting import waiting
@@ -146,10 +152,9 @@ async def read_any(
                     why = detail or await no_answer(addresses, channels)
                     raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
             else:
-                if not channels.cluster.has_answered:
-                    await learn_cluster(addresses, channels)
-                await notice_upgrade(address, addresses, channels)
-                return result
+                if channels.cluster.has_answered or await confirm_cluster(address, addresses, channels):
+                    await notice_upgrade(address, addresses, channels)
+                    return result
             if attempt % len(addresses) == 0:
                 await pause()
 
