@@ -79,8 +79,10 @@ def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, requ
     asyncio.run(scenario())
 
 
-@pytest.mark.parametrize("release", ["old_program", "machine_level_6_program"])
-def test_a_directory_of_a_release_says_from_when_it_is_complete(tmp_path, request, release):
+@pytest.mark.parametrize(("release", "kept"), [("old_program", []), ("machine_level_6_program", [2])])
+def test_a_directory_of_a_release_says_from_when_it_is_complete(tmp_path, request, release, kept):
+    """The log has the second trade, but machine level 0 publishes none."""
+
     async def scenario():
         cluster = Fleet(1, tmp_path, request.getfixturevalue(release))
         (node,) = cluster.nodes
@@ -97,6 +99,6 @@ def test_a_directory_of_a_release_says_from_when_it_is_complete(tmp_path, reques
             shown = await asyncio.to_thread(run_process, "cluster", "status", "--json", "--addresses", node.address)
         finally:
             await cluster.stop()
-        assert ids == [2] and json.loads(shown.out)["journal"]["complete_since"] == since > 0
+        assert ids == kept and json.loads(shown.out)["journal"]["complete_since"] == since > 0
 
     asyncio.run(scenario())

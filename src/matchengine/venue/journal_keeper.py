@@ -99,11 +99,11 @@ class JournalKeeper(Keeper):
         """See :class:`Keeper`."""
         return self.journal.is_overfull
 
-    def open(self, data_dir: Path, node_id: str, cluster_id: Callable[[], str]) -> None:
+    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str]) -> None:
         """See :class:`Keeper`."""
         if self.retention is None:
             return
-        directory = data_dir / DIRECTORY
+        directory = Path(data_dir, DIRECTORY)
         with self._fuse.guard(f"opening {directory}"):
             open_directory(self._fs, directory)
             self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()))

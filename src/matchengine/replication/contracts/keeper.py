@@ -7,7 +7,6 @@ snapshot, behind which the log is cut, is not written before they are durable up
 from __future__ import annotations
 
 from collections.abc import Callable
-from pathlib import Path
 from typing import TypeAlias
 
 from matchengine.replication.raft.types import Index
@@ -28,7 +27,7 @@ class Keeper:
         """Whether the disk is so far behind that entries have to wait for a job, or memory would run out."""
         return False
 
-    def open(self, data_dir: Path, node_id: str, cluster_id: Callable[[], str]) -> None:
+    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str]) -> None:
         """The node has locked its directory; raises StorageError, upon which it does not start.
 
         ``cluster_id()`` is the identity that the directory has by then, on any thread; empty without one.

@@ -140,7 +140,8 @@ class HashicorpBackend:
         keeper = keeper_of(self._machine)
         self._kept.callback(keeper.close)
         try:
-            await shield(asyncio.to_thread(keeper.open, self._data_dir.path, self._config.id, lambda: self.cluster_id))
+            path = str(self._data_dir.path)
+            await shield(asyncio.to_thread(keeper.open, path, self._config.id, lambda: self.cluster_id))
             self._begin(binary)
         except BaseException:
             self._kept.close()

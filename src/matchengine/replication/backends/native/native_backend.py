@@ -89,7 +89,7 @@ class NativeBackend:
 
     def _restore(self) -> Restored:
         restored = self._storage.restore()
-        keeper_of(self._machine).open(self._storage.data_dir.path, self._config.id, lambda: self.cluster_id)
+        keeper_of(self._machine).open(str(self._storage.data_dir.path), self._config.id, lambda: self.cluster_id)
         return recover_if_asked(self._storage, restored, self._config, self._machine)
 
     def _close_files(self) -> None:
