@@ -10,12 +10,13 @@ import pyarrow.parquet as pq
 import pytest
 from exchange_under_test import Exchange
 
-from matchengine import data
+from matchengine import data, sync
 from matchengine.cluster.local import LocalCluster
 from matchengine.data.tables import widened
 from matchengine.sync import ExchangeReader
 from matchengine.tools.demo.agents import MarketSettings
 from matchengine.tools.demo.market import run_market
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 pytestmark = pytest.mark.integration
@@ -184,3 +185,23 @@ def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path
         trade(4)
         for done in map(exchange.call, lines):
             assert (done.code, "lacks the last row" in done.err) == (is_restored, is_restored), done.err
+
+
+@pytest.mark.long
+def test_an_archive_that_is_far_behind_gets_every_change_and_outlives_its_instrument(tmp_path):
+    order = pb.NewOrder(symbol="ACME", ord_type=pb.ORD_TYPE_LIMIT, price="5", quantity="1")
+    order.time_in_force = pb.TIME_IN_FORCE_GTC
+    commands = [pb.Command(account=1 + number % 2, new_order=order) for number in range(600)]
+    for number, command in enumerate(commands):
+        command.new_order.cl_ord_id, command.new_order.side = number + 1, 1 + number % 2
+    with Exchange(tmp_path) as exchange:
+        exchange.start_node("--id a --data-dir a --profile fast --bootstrap")
+        exchange.call("instrument add ACME --tick 1 --lot 1")
+        for batches, change in ((10, "change ACME --tick 0.5"), (10, "delist ACME"), (0, "list")):
+            with sync.ExchangeClient(exchange.address) as client:
+                for _ in range(batches):
+                    client.apply(commands)
+            assert exchange.call(f"instrument {change}").code == 0
+            done = exchange.call("archive ACME --books --dir archive --once")
+            assert (done.code, done.err) == (0, "")
+    assert pq.read_table(tmp_path / "archive/books/ACME")["action"].to_pylist() == ["added", "traded"] * 6000

@@ -233,7 +233,7 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
         exchange.start_node("--id b --data-dir b --profile fast")
         trade(exchange, 31, 32, 33, 34)
         done = export(exchange, url, f"--accept-cluster {'0' * 16}")
-        assert done.code == 1 and "the nodes are of another one" in done.err
+        assert done.code == 1 and "that the nodes lack" in done.err
         assert len(trades(url)) == 3
         must(export(exchange, url, done.err[done.err.index("--accept-cluster") :]))
         must(export(exchange, url))

@@ -204,7 +204,7 @@ class ArchivedBooks(ArchivedFeed):
 
         def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
             parts.clear()  # a change that was interrupted comes again
-            return stub.BookByOrder(pb.BookByOrderRequest(symbol=self.name, after=sequence))
+            return stub.BookByOrder(pb.BookByOrderRequest(symbol=self.name, after=sequence, every_change=True))
 
         async with aclosing(self._nodes.stream(open_stream, lambda: after)) as responses:
             async for response in responses:
@@ -257,14 +257,14 @@ class Archiver:
         end = await feed.end()
         if files.cluster not in ("", feed.cluster):
             raise _other_cluster(files.cluster, feed.cluster)
-        what, remedy = f"{feed.kind} of {feed.name}", "it is another one, or was restored from a backup"
+        what, remedy = f"{feed.kind} of {feed.name}", "it is another one, or was restored or recovered"
         if end is not None and end < files.sequence:
             raise RefusedError(
                 f"{what}: the files go up to sequence {files.sequence}, but the exchange only to {end}; "
                 f"{remedy}: use another directory"
             )
-        # A cluster gets its identity by an upgrade, but also by a restore.
-        if files.cluster != feed.cluster and (last := files.last_row()):
+        # A restore gives an identity as an upgrade does, and a recovery from a lost majority keeps it.
+        if feed.cluster and (last := files.last_row()):
             with suppress(GapError):
                 if not await feed.has_row(*last):
                     raise RefusedError(f"{what}: the exchange lacks the last row; {remedy}: use another directory")

@@ -77,9 +77,10 @@ def _joined(parts: list[LogEntries]) -> LogEntries:
 
 
 async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bool:
-    """Whether the reader's cluster is the one of a position that names none, as before a ``cluster upgrade``.
+    """Whether the reader's cluster has what was exported last.
 
-    A cluster that was restored from a backup gets an identity, too, but lacks the reports that came after the backup.
+    Its identity does not tell: a cluster without one gets it from a restore as from an upgrade, and a recovery from a
+    lost majority keeps it.
     """
     if await last_index(reader) < position.index:
         return False

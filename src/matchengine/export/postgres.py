@@ -129,8 +129,7 @@ class PostgresExport:
             while True:
                 async with ExchangeReader(addresses, tls=tls, cluster=ClusterIdentity(tables.position.cluster)) as own:
                     try:
-                        await last_index(own)  # the first answer tells the identity
-                        if tables.position.cluster or await has_history_of(own, tables.position):
+                        if await has_history_of(own, tables.position):
                             return await self._follow(own, tables)
                         found = own.cluster.id
                     except WrongClusterError as error:
@@ -179,9 +178,9 @@ class PostgresExport:
         old, found = tables.position, reader.cluster.id
         if self._settings.accept_cluster != (found or NO_IDENTITY):
             raise RefusedError(
-                f"the database has the rows of {cluster_name(old.cluster)}, but the nodes are of another one, "
+                f"the database has rows of {cluster_name(old.cluster)} that the nodes lack; they answer for "
                 f"{cluster_name(found)}. Correct --addresses, or use another --schema. If the cluster was restored "
-                f"from a backup, go on with it: --accept-cluster {found or NO_IDENTITY}"
+                f"or recovered, go on with it: --accept-cluster {found or NO_IDENTITY}"
             )
         await tables.skip("cluster", ExportPosition(found, await index_behind(reader, old)))
         self._tell(f"generation {tables.generation} begins with {cluster_name(found)}, see export_breaks")

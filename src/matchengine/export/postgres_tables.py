@@ -21,6 +21,8 @@ from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.typed_records import ReportRow
 
 SCHEMA_VERSION: Final = 1
+#: Any number that other programs are unlikely to use.
+_CREATION_LOCK: Final = int.from_bytes(b"matcheng")
 
 _ORDER: Final = (
     "time log_index account symbol side order_id cl_ord_id text_id ord_status price order_qty leaves_qty cum_qty "
@@ -102,7 +104,7 @@ class PostgresTables:
         """Create the tables unless they are there, and read the position; DataDirError for a newer schema."""
         async with self._transaction():
             # Two exporters may begin at the same time.
-            await self._connection.execute("SELECT pg_advisory_xact_lock(hashtext(%s))", [self._schema])
+            await self._connection.execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
             found = await self._connection.execute("SELECT current_schema(), to_regclass('export_position')")
             schema, table = await found.fetchone() or (None, None)
             if schema is None:

@@ -1013,12 +1013,14 @@ class BookResponse(_message.Message):
     def __init__(self, previous: _Optional[int] = ..., sequence: _Optional[int] = ..., whole: _Optional[bool] = ..., more: _Optional[bool] = ..., bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., checksum: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class BookByOrderRequest(_message.Message):
-    __slots__ = ("symbol", "after")
+    __slots__ = ("symbol", "after", "every_change")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    EVERY_CHANGE_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     after: int
-    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
+    every_change: bool
+    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ..., every_change: _Optional[bool] = ...) -> None: ...
 
 class BookOrder(_message.Message):
     __slots__ = ("order_id", "price", "quantity", "price_ticks", "quantity_lots")

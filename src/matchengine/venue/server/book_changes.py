@@ -69,15 +69,18 @@ class BookChanges(ABC, Generic[C, S, R]):
             )
         return self._responses(instrument, 0, book, whole=True)
 
-    async def since(self, sequence: int, instrument: Instrument) -> Iterable[R]:
-        """The next changes behind ``sequence``, or the whole book if they are not kept or cost more."""
+    async def since(self, sequence: int, instrument: Instrument, *, every_change: bool = False) -> Iterable[R]:
+        """The next changes behind ``sequence``, or the whole book if they are not kept.
+
+        Without ``every_change``, also if that costs less.
+        """
         subscribers, engine, number = self._subscribers, self._engine, instrument.number
         published = self._published.get(number)
         if published is not None and published.previous == sequence:
             return (published.response,)
         steps: list[Step] | FeedGap = []
         if (last := engine.book_sequence(number)) > sequence:
-            if self._is_far_behind(engine, number, last - sequence):
+            if not every_change and self._is_far_behind(engine, number, last - sequence):
                 return await self.whole(instrument)
             steps = await subscribers.read(subscribers.share, next_steps, number, sequence, last, self._read_bytes)
         if isinstance(steps, FeedGap) or (steps and steps[0].previous != sequence):

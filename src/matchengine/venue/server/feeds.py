@@ -58,13 +58,15 @@ class FeedsService(FeedsServicer):
         self, request: pb.BookByOrderRequest, send: Callable[[pb.BookByOrderResponse], Awaitable[None]]
     ) -> None:
         """A book by order."""
-        await self._follow_book(self._orders, request, send)
+        await self._follow_book(self._orders, request, send, every_change=request.every_change)
 
     async def _follow_book(
         self,
         changes: BookChanges[Any, Any, R],
         request: pb.BookRequest | pb.BookByOrderRequest,
         send: Callable[[R], Awaitable[None]],
+        *,
+        every_change: bool = False,
     ) -> None:
         instrument = await self._instrument(request.symbol, request.after if request.HasField("after") else None)
         with self._subscribers.counted():
@@ -75,7 +77,8 @@ class FeedsService(FeedsServicer):
             while not has_ended(self._engine, instrument.number, sequence):
                 await self._subscribers.updates((FeedKind.BOOK, instrument.number), sequence)
                 if self._engine.book_sequence(instrument.number) >= sequence:
-                    sequence = await self._send_all(await changes.since(sequence, instrument), send)
+                    responses = await changes.since(sequence, instrument, every_change=every_change)
+                    sequence = await self._send_all(responses, send)
 
     @streaming
     async def Trades(self, request: pb.TradesRequest, send: Callable[[pb.TradesResponse], Awaitable[None]]) -> None:
