@@ -379,22 +379,3 @@ def mark_not_granted(records: bytearray, start: int, count: int, accounts: Conta
 def exec_types(reports: bytes) -> bytes:
     """The type of each report."""
     return reports[::REPORT_BYTES]
-
-
-def report_instruments(reports: bytes) -> set[int]:
-    """The numbers of the instruments that reports name.  They are below 65,536."""
-    low, high = (reports[start::REPORT_BYTES] for start in (_INSTRUMENT, _INSTRUMENT + 1))
-    # A set of all numbers would cost more than everything else that is done for these reports.
-    if high.count(high[0]) == len(high):
-        absent = _BYTES.translate(None, low)
-        return {high[0] << 8 | byte for byte in _BYTES.translate(None, absent)}
-    return set(memoryview(reports).cast("I")[_INSTRUMENT // 4 :: REPORT_BYTES // 4])
-
-
-def client_ids_beside_texts(reports: bytes) -> set[int]:
-    """All client ids of reports if any of them stands for a text, otherwise none."""
-    # The number of a text has the highest bit of its last byte set.
-    if all(reports[start + 7 :: REPORT_BYTES].isascii() for start in _CLIENT_IDS):
-        return set()
-    words = memoryview(reports).cast("Q")
-    return set().union(*[words[start // 8 :: REPORT_BYTES // 8].tolist() for start in _CLIENT_IDS])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import aclosing
 
+import grpc
 import pytest
 from library_nodes import TIMEOUT_S
 from secret_market import EVES, TOMS, secret_market, secrets_in
@@ -17,12 +18,14 @@ from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1 import exchange_pb2_grpc as stubs
+from matchengine.v1 import exchange_pb2_grpc, journal_pb2, journal_pb2_grpc
 from matchengine.v1.machine_pb2 import OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.server import many_reports
 
-OWN_REPORTS = [{"account": TOMS, "after": 0, "packed": is_packed} for is_packed in (False, True)]
+OWN_REPORTS = [{"account": TOMS, "after": 0, "packed": form > 0, "full": form > 1} for form in range(3)]
+#: The first order of the market is the maker's.
+OWN_QUERIES = [{"account": TOMS}, {"account": TOMS, "order_id": 1}, {"account": TOMS, "client_id": "secret-1ACME"}]
 #: The requests with which each method is tried.
 READS = {
     "MarketData.Depth": [{"symbol": "ACME"}],
@@ -40,16 +43,28 @@ READS = {
     "Feeds.Reports": OWN_REPORTS,
     "Feeds.ManyReports": [{"begin": each} for each in OWN_REPORTS],
     "Feeds.Executions": [{"account": TOMS, "all": True}],
+    "Journal.Reports": [*OWN_QUERIES, {"account": TOMS, "first_trade_id": 1}],
+    "Journal.Orders": OWN_QUERIES,
+    "Journal.Trades": [{"symbol": "ACME"}],
+    "Journal.Candles": [{"symbol": "ACME", "interval": 10**9}],
+    "Journal.Status": [{}],
 }
 ORDERS = ("OrderEntry.Submit", "OrderEntry.Stream")
 #: The first response of these only tells where the stream begins.
 BEGIN_EMPTY = ("Feeds.Trades", "Feeds.Reports")
 
+
+def is_for_traders(path):
+    least = least_role(path, ())
+    return (least if isinstance(least, int) else least(object())) <= AccessRole.TRADER
+
+
 METHODS = {
     f"{service.name}.{method.name}": method
-    for service in pb.DESCRIPTOR.services_by_name.values()
+    for module in (pb, journal_pb2)
+    for service in module.DESCRIPTOR.services_by_name.values()
     for method in service.methods
-    if least_role(f"/{service.full_name}/{method.name}", ()) <= AccessRole.TRADER
+    if is_for_traders(f"/{service.full_name}/{method.name}")
 }
 
 
@@ -60,7 +75,8 @@ def test_every_method_that_a_trader_may_call_has_a_row():
 async def answers(channel, name, fields):
     """The first responses to a request."""
     method = METHODS[name]
-    request = getattr(pb, method.input_type.name)(**fields)
+    messages, stubs = (journal_pb2, journal_pb2_grpc) if name.startswith("Journal") else (pb, exchange_pb2_grpc)
+    request = getattr(messages, method.input_type.name)(**fields)
     stub = getattr(getattr(stubs, f"{method.containing_service.name}Stub")(channel), method.name)
     call = stub(timeout=TIMEOUT_S) if method.client_streaming else stub(request, timeout=TIMEOUT_S)
     try:
@@ -84,7 +100,31 @@ def test_no_read_tells_a_taker_of_the_maker(certificates, tmp_path):
 
     found, parties = asyncio.run(main())
     assert {name: secrets_in(each) for name, each in found.items()} == {name: set() for name in READS}
-    assert secrets_in(parties) == {str(EVES), "secret-1ACME", "798999"}
+    assert secrets_in(parties) == {str(EVES), "secret-1ACME", "798999", "799000"}
+
+
+def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates, tmp_path):
+    refused = [
+        ("tom", {"account": EVES}),
+        ("tom", {"all_accounts": True}),
+        ("tom", {"account": EVES, "trader": "eve"}),
+        ("ada", {"account": EVES, "trader": "tom"}),
+        ("ada", {"all_accounts": True, "trader": "tom"}),
+    ]
+
+    async def ask(market, name, method, fields):
+        async with service_channel(market.address, TlsDirectory(market.certificates / name)) as channel:
+            return await answers(channel, method, fields)
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market:
+            for method in ("Journal.Reports", "Journal.Orders"):
+                for name, fields in refused:
+                    with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+                        await ask(market, name, method, fields)
+                assert str(EVES) in secrets_in(await ask(market, "ada", method, {"all_accounts": True}))
+
+    asyncio.run(main())
 
 
 def typed(symbol, _instrument, count):

@@ -134,7 +134,8 @@ def test_an_account_sees_every_report_of_its_orders_but_no_rejection():
         rejections = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
         expected = [each.pack() for each in answered if each.account == account and each.exec_type not in rejections]
         told = node.reports(account)
-        assert [each.pack()[: len(expected[0])] for each in told] == expected
+        answers = (each for each in told if each.exec_type != ExecType.EXPIRED)  # these end between two commands
+        assert [each.pack()[: len(expected[0])] for each in answers] == expected
         assert [each.sequence for each in told] == [*range(1, node.engine.account_sequence(account) + 1)]
 
 

@@ -168,7 +168,7 @@ async def test_past_trades_have_positions_on_every_page(market):
             trade(exchange, Side.SELL, 7)
             pages += [await reader.executions(first=first) for first in (7, 9)]
         assert [[report.position for report in page.reports] for page in pages] == [
-            ["1", "3"], ["6", "10"], ["3", "6"], ["1", "3"], ["10"], ["3"],
+            ["1", "3"], ["6", "10"], ["3", "6"], ["1", "3"], ["10", "3"], ["3"],
         ]  # fmt: skip
 
 
@@ -548,7 +548,7 @@ async def test_a_large_book_by_order_comes_in_slices(market, monkeypatch):
 
 
 async def test_a_client_that_is_behind_gets_each_change_and_then_a_checksum(market, monkeypatch):
-    monkeypatch.setattr(order_changes, "READ_BYTES", 1_000)
+    monkeypatch.setattr(order_changes.OrderChanges, "_read_bytes", 1_000)
     async with market() as (exchange, reader):
         for name in range(1, 30):
             exchange.send(order(name, Side.SELL, 1, 10_000))

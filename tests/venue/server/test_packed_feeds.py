@@ -15,6 +15,7 @@ from feed_market import cancel, order, take
 from random_batches import random_batch
 
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.full_reports import MIN_FULL_BYTES
 from matchengine.exchange.layout import REPORT, TRADE
 from matchengine.exchange.types import Peg, Phase, Rule, Side
 from matchengine.v1 import exchange_pb2 as pb
@@ -45,8 +46,8 @@ async def trades_told(exchange, reader, *, packed):
     return await until(stub_of(exchange, reader).Trades(request), exchange.engine.book_sequence(1))
 
 
-async def reports_told(exchange, reader, account, *, packed, after=0):
-    request = pb.ReportsRequest(account=account, after=after, packed=packed)
+async def reports_told(exchange, reader, account, *, packed, after=0, full=False):
+    request = pb.ReportsRequest(account=account, after=after, packed=packed, full=full)
     return await until(stub_of(exchange, reader).Reports(request), exchange.engine.account_sequence(account))
 
 
@@ -54,10 +55,13 @@ def reports_in(told):
     return [report for response in told for report in ReportBatch(response).reports]
 
 
-def rows_in(told):
+def rows_in(told, fields=ReportRow.__struct_fields__):
     """Before ``reports_in``, which makes packed reports typed."""
-    fields = attrgetter(*ReportRow.__struct_fields__)
-    return [fields(row) for response in told for row in ReportBatch(response).rows()]
+    return [attrgetter(*fields)(row) for response in told for row in ReportBatch(response).rows()]
+
+
+#: What records of 88 bytes tell.
+BRIEF = ReportRow.__struct_fields__[: ReportRow.__struct_fields__.index("canceled_orders")]
 
 
 def trades_in(told):
@@ -75,12 +79,16 @@ async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, mo
             exchange.put(random_batch(chance))
         for account in (1, 2):
             after = exchange.engine.account_sequence(account) // 3
-            packed = await reports_told(exchange, reader, account, packed=True, after=after)
-            typed = await reports_told(exchange, reader, account, packed=False, after=after)
-            assert not any(each.reports for each in packed)
-            assert sum(ReportBatch(each).count for each in packed) == packed[-1].sequence - after > 0
-            assert rows_in(packed) == rows_in(typed)
-            assert reports_in(packed) == [report for each in typed for report in each.reports]
+            typed, brief, full = [
+                await reports_told(exchange, reader, account, packed=form > 0, full=form > 1, after=after)
+                for form in range(3)
+            ]
+            assert not any(each.reports for each in brief + full)
+            assert not any(each.packed.full for each in brief)
+            assert sum(ReportBatch(each).count for each in full) == full[-1].sequence - after > 0
+            assert rows_in(brief, BRIEF) == rows_in(typed, BRIEF)
+            assert rows_in(full) == rows_in(typed)
+            assert reports_in(full) == [report for each in typed for report in each.reports]
         packed, typed = [await trades_told(exchange, reader, packed=form) for form in (True, False)]
         assert not any(each.trades for each in packed)
         assert trades_in(packed) == trades_in(typed) != []
@@ -94,7 +102,7 @@ async def test_packed_reports_come_with_their_instruments_texts_and_positions(ma
         exchange.send(order(1, Side.SELL, 9, 7, instrument=258), order(2, Side.SELL, 9, 7))
         exchange.put(text_batch([(1, "mine")], order(number_of("mine"), Side.BUY, 4, 7, instrument=258)))
         packed, typed = [await reports_told(exchange, reader, 1, packed=form) for form in (True, False)]
-        assert rows_in(packed) == rows_in(typed)
+        assert rows_in(packed, BRIEF) == rows_in(typed, BRIEF)
         found = reports_in(packed)
         assert [(each.symbol, each.price, each.text_id, each.position) for each in found] == [
             ("I258", "3.5", "", ""),
@@ -108,7 +116,6 @@ async def test_packed_reports_come_with_their_instruments_texts_and_positions(ma
 async def test_packed_reports_hold_no_rejection_and_nothing_of_another_account(market):
     async with market() as (exchange, reader):
         exchange.put(rules_batch((Rule.ANONYMOUS, 1)))
-        # Most of the batch is the account's, so its feed keeps the whole of it.
         own = [order(name, Side.SELL, 1, 10_000) for name in range(1, 21)]
         theirs = order(number_of("theirs"), Side.BUY, 1, 10_000, account=2)
         exchange.put(text_batch([(2, "theirs")], *own, cancel(99), theirs, order(5, Side.BUY, 1, 5)))
@@ -164,11 +171,11 @@ def test_a_reason_of_a_newer_node_is_told_as_its_number():
 
 
 async def test_messages_are_smaller_for_many_subscribers(market, monkeypatch):
-    monkeypatch.setattr(subscribers, "_PACKED_FOR_ALL", 600)
+    monkeypatch.setattr(subscribers, "_READ_BYTES_OF_ALL", 600 * MIN_FULL_BYTES)
     async with market() as (exchange, reader):
         exchange.send(*(order(name, Side.SELL, 1, 100) for name in range(1, 601)))
         other = stub_of(exchange, reader).Reports(pb.ReportsRequest(account=2))
         await other.read()
-        told = await reports_told(exchange, reader, 1, packed=True)
+        told = await reports_told(exchange, reader, 1, packed=True, full=True)
         other.cancel()
         assert [ReportBatch(each).count for each in told] == [0, 300, 300]

@@ -6,13 +6,13 @@ import asyncio
 from contextlib import aclosing
 
 import pytest
-from feed_market import cancel, order, take
+from feed_market import Market, cancel, feeds_service, order, take
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.layout import COMMAND, TRADE
+from matchengine.exchange.layout import BOOK_UPDATE, COMMAND, TRADE
 from matchengine.exchange.types import CommandType, Side
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.journal import queries
 from matchengine.venue.server import market_data, price_level_changes, trade_stream
@@ -161,6 +161,7 @@ async def test_the_rejection_of_a_namesake_is_not_taken_for_the_end_of_a_replace
 async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
     monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 7)
     monkeypatch.setattr(Subscribers, "read_bytes", 7 * TRADE.size)
+    monkeypatch.setattr(trade_stream, "_PIECE_BYTES", 10 * BOOK_UPDATE.size)
     monkeypatch.setattr(price_level_changes, "_MOST_BYTES", 1_000)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 60)))
@@ -172,7 +173,49 @@ async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
             await take(changes, 1)
             assert (len(book.asks), book.readings) == (9, 2), "the whole book costs less than so many changes"
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
-        told = stub.Trades(pb.TradesRequest(symbol="ACME", after=0))
+        told = stub.Trades(pb.TradesRequest(symbol="ACME", after=59))
         slices = [await told.read() for _ in range(9)]
         assert [response.more for response in slices] == [False, *[True] * 7, False]
         told.cancel()
+
+
+async def test_clients_that_hang_in_a_large_step_keep_one_copy_of_it(make_node, monkeypatch):
+    monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 2)
+    monkeypatch.setattr(trade_stream, "_PIECE_BYTES", 4 * BOOK_UPDATE.size)
+    exchange = Market([make_node()])
+    for name in range(1, 10):
+        exchange.send(order(name, Side.SELL, 1, 10_000))
+    exchange.send(order(1, Side.BUY, 9, 10_000, account=2))
+    trades, acme = feeds_service(exchange.nodes[0])._trades, exchange.engine.instrument(1)
+    assert [each.sequence async for each in trades.since(0, acme, is_packed=False)] == [9], "it comes alone"
+    streams = [trades.since(9, acme, is_packed=False) for _ in range(3)]
+    for stream in streams:
+        await anext(stream)
+    assert len({id(stream.ag_frame.f_locals["steps"]) for stream in streams}) == 1
+    for stream in streams:
+        assert [trade.trade_id async for each in stream for trade in each.trades] == [*range(3, 10)]
+    assert not trades._large
+
+
+async def test_an_order_comes_with_its_last_report(market):
+    async with market() as (exchange, reader):
+        sell_five(exchange)
+        exchange.send(order(3, Side.BUY, 1, 10_002, account=2))
+        ended = (await reader.order(cl_ord_id=1)).last_report
+        assert (ended.exec_type, ended.order_qty, ended.avg_px, ended.entry_time) == ("F", "5", "100.01", 2_000)
+        exchange.restore()  # an open order needs no journal
+        (listed,), alone = await reader.open_orders(), await reader.order(cl_ord_id=2)
+        for report in (listed.last_report, alone.last_report):
+            assert (report.order_qty, report.cum_qty, report.avg_px, report.entry_time) == ("4", "1", "100.02", 2_000)
+
+
+async def test_what_is_no_longer_kept_is_told_from_what_has_never_been(market):
+    async with market() as (exchange, reader):
+        sell_five(exchange)
+        exchange.restore()
+        channel = reader._channels.get(exchange.nodes[0].served_at)
+        parties = [await FeedsStub(channel).Parties(pb.PartiesRequest(trade_id=number)) for number in (2, 3)]
+        assert [(len(each.reports), each.complete_since) for each in parties] == [(0, 4_001), (0, 0)]
+        orders = [await MarketDataStub(channel).Order(pb.OrderRequest(order_id=number)) for number in (1, 5)]
+        assert [(each.ord_status, each.known_since) for each in orders] == [("", 4_001), ("", 1)]
+        assert (await FeedsStub(channel).Executions(pb.ExecutionsRequest(account=1))).complete_since == 4_001

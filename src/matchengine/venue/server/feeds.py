@@ -25,7 +25,7 @@ from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.order_changes import OrderChanges
 from matchengine.venue.server.price_level_changes import PriceLevelChanges
 from matchengine.venue.server.subscribers import FeedKind, Subscribers
-from matchengine.venue.server.trade_stream import next_trades
+from matchengine.venue.server.trade_stream import TradeStreams
 
 if TYPE_CHECKING:
     import grpc
@@ -46,6 +46,7 @@ class FeedsService(FeedsServicer):
         self._pages = pages
         self._levels = PriceLevelChanges(subscribers)
         self._orders = OrderChanges(subscribers)
+        self._trades = TradeStreams(subscribers)
         self._statuses = InstrumentStatuses(self._node)
 
     @streaming
@@ -93,7 +94,7 @@ class FeedsService(FeedsServicer):
                 if not await subscribers.updates(feed, sequence):
                     await subscribers.send(subscribers.share, send, pb.TradesResponse(sequence=sequence))
                     continue
-                async for response in next_trades(subscribers, instrument, sequence, is_packed=request.packed):
+                async for response in self._trades.since(sequence, instrument, is_packed=request.packed):
                     await subscribers.send(subscribers.share, send, response)
                     sequence = response.sequence
 

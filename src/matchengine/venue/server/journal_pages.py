@@ -38,6 +38,7 @@ MAX_ROWS: Final = 10_000
 _SECOND_NS: Final = 10**9
 #: A token begins with the identity of the cluster, in hexadecimal digits.
 _NO_CLUSTER: Final = b"0" * 16
+_TOKEN_BYTES: Final = 32
 
 
 def page_limit(limit: int, unit: str) -> int:
@@ -160,7 +161,7 @@ class JournalPages:
 
     def _paging(self, paging: pb.Paging) -> queries.Paging:
         cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]
-        if paging.after and not (after and cluster.isalnum()):
+        if paging.after and not (len(paging.after) == _TOKEN_BYTES and cluster.isalnum()):
             raise InvalidArgumentError(f"after: {len(paging.after)} bytes are not the field next of a page")
         # A cluster gets its identity with a feature level, and its positions go on.
         if cluster not in (b"", _NO_CLUSTER, self._cluster):
