@@ -350,10 +350,7 @@ def unpack_listed(answer: bytes) -> tuple[int, int]:
 
 #: Offsets in a command.
 _ACCOUNT, _INVALID = 8, 12
-#: Offsets in a report.
-_INSTRUMENT, _CLIENT_IDS = 8, (24, 32)
 _WORD: Final = struct.Struct("<I")
-_BYTES: Final = bytes(range(256))
 
 
 def command_types(records: bytes) -> bytes:
