@@ -18,6 +18,7 @@ REQUIRED = {
     "4": (36,),
     "5": (),
     "A": (98, 108),
+    "B": (148, 33, 58),
     "8": (37, 17, 150, 39, 55, 54, 151, 14, 6),
     "9": (37, 11, 41, 39, 434),
     "r": (37, 530, 531),
@@ -49,7 +50,7 @@ CONDITIONS = {
 GROUPS = {"W": (268, 269), "X": (268, 279), "y": (146, 55)}
 #: The id of a request, which a BusinessMessageReject repeats.
 REQUEST_IDS = {"D": 11, "F": 11, "G": 11, "E": 66, "R": 131, "c": 320, "g": 335, "x": 320, "AD": 568, "AF": 584}
-FLOATS = {6, 14, 31, 32, 38, 44, 99, 110, 111, 132, 133, 134, 135, 151, 211, 270, 271, 330, 331, 332, 333, 561}
+FLOATS = {6, 12, 14, 31, 32, 38, 44, 99, 110, 111, 132, 133, 134, 135, 151, 211, 270, 271, 330, 331, 332, 333, 561}
 FLOATS |= {704, 705, 708, 730, 734}
 FLOAT = re.compile(r"-?(\d+\.?\d*|\.\d+)")
 TIME = re.compile(r"\d{8}-\d\d:\d\d:\d\d(\.(\d{3}){1,4})?")
@@ -86,6 +87,8 @@ class Checker:
             raise AssertionError(f"{error}: 35={message.type} {message.fields}") from None
 
     def _check_meaning(self, message):
+        if message.type == "B":
+            self._orders.clear()  # reports are missing, or void
         if message.type == "j":
             kind, values = self._sent.get(message.get(45), ("", {}))
             assert message.get(379) == values.get(REQUEST_IDS.get(kind), message.get(379)), (
@@ -115,9 +118,7 @@ class Checker:
             return
         if kind == "0" and self._stop_names.get(report.get(11)) and report.get(97) != "Y":
             self._stops.add(order_id)
-        # Another gateway finds a limit order where a stop order was triggered, and none where it has ended.
-        is_other = report.get(97) or kind == "I" or (kind != "0" and report.get(40) == "2")
-        assert order_id not in self._stops or report.get(99) or is_other, "StopPx is missing"
+        assert order_id not in self._stops or report.get(99), "StopPx is missing"
         if kind in ("8", "I"):
             return
         before = self._orders.get(order_id)
@@ -166,5 +167,6 @@ def check_quantities(report):
     elif status != "8":
         assert number(report, 38) > traded, "OrderQty is missing, or all of it has traded"
     if report.get(150) != "8" and status != "8":
+        assert bool(number(report, 6)) == bool(traded), "AvgPx does not fit CumQty"
         assert report.get(40) not in ("2", "4") or report.get(44), "Price is missing"
         assert report.get(40) not in ("3", "4") or report.get(99), "StopPx is missing"

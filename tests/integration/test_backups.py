@@ -57,7 +57,7 @@ async def exec_ids(place, first):
     """Those that FIX clients get for the reports of account 1 from this one on."""
     async with ExchangeReader([place]) as reader:
         reports = (await reader.executions(first=first, all_reports=True)).reports
-    return {exec_id(report, report.sequence) for report in reports}
+    return {exec_id(report) for report in reports}
 
 
 def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_process):

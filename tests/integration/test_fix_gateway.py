@@ -11,8 +11,10 @@ from collections import Counter
 import pytest
 from fix_gateway import FixGateway, leader_of, run
 from tests.docs.page_blocks import run_by
+from tests.integration.conftest import COMMAND
 
 from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import ChildProcess
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
@@ -42,14 +44,11 @@ def test_what_fix_can_say_the_exchange_does(tmp_path):
 
 
 @pytest.mark.long
-def test_a_gateway_waits_for_its_cluster_and_stays_with_it(tmp_path):
+def test_a_gateway_waits_for_its_cluster_and_goes_on_with_a_restored_one(tmp_path, matchengine_process):
     async def scenario():
         cluster = LocalCluster(1, tmp_path)
         gateway = FixGateway(cluster, tmp_path)
-
-        async def has_ended():
-            return not gateway.running
-
+        backup = tmp_path / "night.backup"
         try:
             gateway.start()
             while "waiting for the cluster at" not in gateway.last_words():
@@ -65,12 +64,19 @@ def test_a_gateway_waits_for_its_cluster_and_stays_with_it(tmp_path):
             await gateway.back(alice)
             assert [*map(text, await asyncio.to_thread(alice.expect, 1))] == ["8 150=0 39=0 11=a 151=1 14=0 6=0"]
             (node,) = cluster.nodes
+            assert matchengine_process("backup", backup, "--addresses", node.address).code == 0
+            alice.order("lost", 1, 1, "1")
+            await asyncio.to_thread(alice.expect, 1)
             node.kill()
             shutil.rmtree(tmp_path / node.id)
-            node.start()
-            await cluster.until("the gateway ends", has_ended)
-            assert gateway.exit_code == 3
-            assert "answers for cluster" in gateway.last_words()
+            place = ("--id", "new", "--address", node.address, "--data-dir", tmp_path / "new")
+            assert matchengine_process("restore", backup, *place).code == 0
+            restored = ChildProcess("new", [*COMMAND, "node", *map(str, place)], tmp_path / "new.log")
+            restored.start()
+            try:
+                await find_the_restore(gateway, alice)
+            finally:
+                restored.kill()
         finally:
             for client in gateway.clients:
                 client.disconnect()
@@ -78,6 +84,23 @@ def test_a_gateway_waits_for_its_cluster_and_stays_with_it(tmp_path):
             await cluster.stop()
 
     asyncio.run(scenario())
+
+
+async def find_the_restore(gateway, alice):
+    """The client is told, and its order from behind the backup is not executed again."""
+    while (message := await asyncio.to_thread(alice.next)).type != "5":
+        pass
+    assert "answers for cluster" in message.get(58)
+    # The client's test of the Logon fails on the Logout, unless it skips that for its number.
+    with pytest.raises(AssertionError):
+        await gateway.back(alice)
+    assert "ALICE: the exchange was restored from a backup" in gateway.last_words()
+    await gateway.back(alice, (141, "Y"))
+    alice.send("AF", (584, "all"), (585, 7))
+    assert (await asyncio.to_thread(alice.expect, 1))[0].get(148) == "The exchange was restored"
+    while not alice.messages[-1].get(584):
+        await asyncio.to_thread(alice.expect, 1)
+    assert [alice.messages[-1].get(tag) for tag in (11, 911)] == ["a", "1"]
 
 
 def trade(alice, bob):

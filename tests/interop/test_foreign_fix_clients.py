@@ -14,6 +14,7 @@ from tests.docs.page_blocks import run_by
 
 from go_programs import module_directory
 from matchengine.gateways.fix.codec import frame, pack
+from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
@@ -117,7 +118,7 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
 
     async def scenario(cluster, gateway):
         async with ExchangeClient(cluster.addresses, account=2) as client:
-            await client.set_rules("ACME", positions=True)
+            await client.set_rules("ACME", positions=True, taker_fee=1_000)
             await client.new_order("ACME", SELL, "9", "100", cl_ord_id="offer")
         alice = await gateway.client("ALICE")
         await asyncio.to_thread(ask_for_everything, alice)
@@ -125,9 +126,12 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
 
     run(tmp_path, 1, scenario)
     assert {answer.type for answer in answers} == {*"389SWXYfjry", "AE", "AO", "AP", "AQ"}
-    lines = b"\n".join(frame(answer.type, pack(answer.fields)) for answer in answers)
-    verdicts = subprocess.run(command, input=lines, capture_output=True, check=True).stdout.decode().splitlines()
-    assert verdicts == ["valid"] * len(answers)
+    lines = [frame(answer.type, pack(answer.fields)) for answer in answers]
+    header = [(tag, answers[0].get(tag)) for tag in (49, 56, 34, 52)]
+    kind, body = news("Headline", "Text")
+    lines.append(frame(kind, pack([*header, *body])))
+    verdicts = subprocess.run(command, input=b"\n".join(lines), capture_output=True, check=True).stdout
+    assert verdicts.decode().splitlines() == ["valid"] * len(lines)
 
 
 def ask_for_everything(alice):
@@ -145,9 +149,11 @@ def ask_for_everything(alice):
         (1, "G", (11, "higher"), (41, "iceberg"), *order, (40, 2), (44, "99.5")),
         (1, "F", (11, "cancel"), (41, "none"), *order),
         (1, "H", (11, "none"), acme, buy),
+        (1, "H", (37, 3), acme, buy),
         (3, "AF", (584, "all"), (585, 7)),
         (1, "AF", (584, "none"), (585, 1), (55, "NONE")),
         (3, "AD", (568, "all"), (569, 0)),
+        (1, "AD", (568, "none"), (569, 1), (580, 1), (75, "20200101")),
         (2, "AN", (710, "all"), (724, 0), (1, 1), (581, 1), (715, "20261226"), now),
         (1, "R", (131, "both"), (146, 1), acme, (38, 1)),
         (1, "x", (320, "all"), (559, 4)),

@@ -11,16 +11,18 @@ from matchengine.gateways.fix.fix_client import FixClient
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
+from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import ReportBatch
 
-REPORT = pb.Report(exec_type="0", ord_status="0", text_id="a", leaves_qty="1", cum_qty="0")
+REPORT = {"exec_type": "0", "ord_status": "0", "text_id": "a", "leaves_qty": "1", "cum_qty": "0"}
 
 
 class Exchange:
     """Has one session, and so many reports of account 1."""
 
     account = 1
+    cluster = ClusterIdentity()
 
     def __init__(self, reports):
         self.reports = reports
@@ -38,22 +40,16 @@ class Exchange:
     async def last_report(self):
         return self.reports
 
-    async def open_orders(self):
-        return []
-
     async def order_pages(self, **_):
         yield pb.OpenOrdersResponse()
-
-    async def executions(self, **_):
-        return pb.ExecutionsResponse()
 
     async def batches(self, _account, after, _trader):
         """As fast as the gateway takes them."""
         while True:
             await asyncio.sleep(0)
-            found = min(10, self.reports - after)
-            after += found
-            yield ReportBatch(pb.ReportsResponse(sequence=after, reports=[REPORT] * found))
+            found = [pb.Report(sequence=each + 1, **REPORT) for each in range(after, min(after + 10, self.reports))]
+            after += len(found)
+            yield ReportBatch(pb.ReportsResponse(sequence=after, reports=found))
 
 
 class SlowReader(asyncio.Transport):

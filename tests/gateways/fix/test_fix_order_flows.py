@@ -7,15 +7,11 @@ about those do not apply.
 # ruff: noqa: F811 - arguments are fixtures
 from __future__ import annotations
 
-import asyncio
-
-import pytest
 from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.exchange.types import SelfTrade
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL
-from matchengine.venue.client.feeds import SharedReports
 
 # --- the matrices ----------------------------------------------------------------------------
 
@@ -141,7 +137,7 @@ async def test_g_the_status_of_an_order(desk):
         at.send("H", "x")
         at.send("F", "c", {41: "x"})
         at.send("H", "x")
-        at.send("H", "c")
+        at.send("H", "c", {37: 2})
         assert (await at.hear(6, (*STATE, 6)))[2:] == [
             "I 1 x 10 4 6 50",
             "4 4 c x 10 4 0 50",
@@ -230,42 +226,6 @@ async def test_small_numbers_have_no_exponent(desk):
             await at.exchange.new_order("TINY", SELL, "0.0000002", price, cl_ord_id=name)
         at.send("D", "x", {55: "TINY", 38: ".0000009", 44: "1."})
         assert (await at.hear(3, (38, 6)))[2] == "0.00000090 0.0000000000015"
-
-
-@pytest.mark.parametrize(
-    ("is_forgotten", "told"),
-    [
-        (False, ["0 0 trades 10 0 10", "F 2 trades 10 10 0", "I 0 rests 10 0 10"]),
-        (True, ["I 0 rests 10 0 10", "j: trades"]),
-    ],
-)
-async def test_an_order_right_after_a_gap_is_answered(desk, exchange_node, monkeypatch, is_forgotten, told):
-    """The node has forgotten what the client has not confirmed, and the gateway learns that after the next order."""
-
-    def forget():
-        exchange_node.machine.inner.restore(list(exchange_node.machine.inner.snapshot()))
-
-    async def late(*arguments):
-        await has_traded.wait()
-        async for batch in batches(*arguments):
-            yield batch
-
-    batches, has_traded = SharedReports.batches, asyncio.Event()
-    async with desk() as at:
-        at.send("D", "rests", {44: 40})
-        await at.hear(1)
-        at.alice.disconnect()
-        await at.sell(10)
-        forget()
-        monkeypatch.setattr(SharedReports, "batches", late)
-        await log_on(at.alice, RESET)
-        at.send("D", "trades")
-        while (await at.reader.order(cl_ord_id="trades")).ord_status != "2":
-            pass
-        if is_forgotten:
-            forget()
-        has_traded.set()
-        assert await at.hear(len(told), (*STATE, 379)) == told
 
 
 async def test_a_request_whose_rejection_may_be_lost_is_rejected_again(desk):

@@ -77,7 +77,7 @@ async def test_open_orders(asking, monkeypatch):
         asker.alice.send("AF", (584, "other"), (585, 7), (1, 2))
         assert await asker.hear(5, 150, 39, 11, 14, 6, 584, 911, 912) == [
             "8 0 0 offer 0 0",
-            "8 I 1 bid 0.3 1 all 2 N",
+            "8 I 1 bid 0.3 1.00 all 2 N",
             "8 I 0 offer 0 0 all 2 Y",
             "8 I 8 0 0 none 0 Y",
             "j",
@@ -87,31 +87,16 @@ async def test_open_orders(asking, monkeypatch):
         assert await asker.hear(1) == ["j"]
 
 
-async def test_trades(asking, monkeypatch):
+async def test_trades(asking):
     async with asking() as asker:
         exec_id = asker.alice.messages[-1].get(17)
         asker.alice.send("AD", (568, "all"), (569, 0))
         asker.alice.send("AD", (568, "none"), (569, 1), (11, "other"))
         assert await asker.hear(3, 568, 748, 750, 912, 17, 32, 31, 11, 58) == [
             "AQ all 1 0",
-            f"AE all 1 Y {exec_id} 0.3 1.00 bid",
+            f"AE all Y {exec_id} 0.3 1.00 bid",
             "AQ none 0 1",
         ]
-        monkeypatch.setattr(queries, "_MOST_ANSWERS", 1)
-        asker.alice.send("AD", (568, "all"), (569, 0))
-        assert await asker.hear(2, 58) == ["AQ the trades before report 2 of the account are left out", "AE"]
-
-
-async def test_trades_since_the_last_question_are_told(asking):
-    """A node keeps what it has found for a page, so its next page with the same beginning ends where that one did."""
-    async with asking() as asker:
-        asker.alice.send("AD", (568, "first"), (569, 0))
-        assert await asker.hear(2, 748) == ["AQ 1", "AE 1"]
-        await asker.exchange.new_order("ACME", SELL, "0.2", "1.00", cl_ord_id=2)
-        assert await asker.hear(1, 32) == ["8 0.2"]
-        asker.alice.send("AD", (568, "second"), (569, 0))
-        assert await asker.hear(1, 748) == ["AQ 2"]
-        assert await asker.hear(2, 32) == ["AE 0.3", "AE 0.2"]
 
 
 async def test_a_client_that_does_not_read_gets_no_long_answers(asking, monkeypatch):

@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager
 import pytest
 from tests.gateways.fix.fix_desk import RESET, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
-from matchengine.gateways.fix.order_terms import check_terms
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeReader
 
@@ -88,9 +87,10 @@ async def test_a_replacement_that_changes_a_term_is_rejected(market):
         (LIMIT, {111: "2"}, "MaxFloor(111) 2 is not a term of the order, and a replacement cannot add it"),
         (LIMIT, {110: "2"}, "MinQty(110) 2 is not a term of the order"),
         (LIMIT, {432: "22000101"}, "ExpireDate(432) 22000101 is not a term of the order"),
-        (LIMIT, {40: "4", 99: "120"}, "StopPx(99) 120 is not a term that the order has now"),
+        (LIMIT, {40: "4", 99: "120"}, "StopPx(99) 120 is not a term of the order"),
         (ICEBERG, {111: "3"}, "MaxFloor(111) 3 is not the order's 2"),
         (ICEBERG, {126: "22000101-11:00:00"}, "ExpireTime(126) 22000101-11:00:00 is not the order's 22000101-10:00:00"),
+        (STOP, {40: "2"}, "OrdType(40) 2 is not the order's 4"),
         (STOP, {99: "119"}, "StopPx(99) 119 is not the order's 120"),
         (TRAILING, {211: "100"}, "PegOffsetValue(211) 100 is not the order's 150"),
         (TRAILING, {836: "0"}, "PegOffsetType(836) 0 is not the order's 1"),
@@ -109,11 +109,14 @@ async def test_a_replacement_that_changes_a_term_is_rejected(market):
 async def test_a_peg_that_stays_keeps_its_price_when_its_limit_is_repeated(market):
     async with market() as session:
         await session.send("D", "a", FIXED)
-        assert (await session.replace("b", "a", FIXED | {44: "98"})).startswith("Price(44) 98 is not the order's 99")
+        refused = await session.replace("b", "a", FIXED | {44: "94"})
+        assert refused.startswith("Price(44) 94 is a limit that the order's price 95.00 breaks")
         assert await session.replace("b", "a", FIXED | {38: "5"}) == ""
-        assert (await session.at.reader.order(cl_ord_id="b")).price == "95.00"
         await session.move()
-        assert (await session.replace("c", "b", FIXED)).endswith("leave it out, with OrdType(40) 2")
+        assert await session.replace("c", "b", FIXED) == ""
+        assert (await session.at.reader.order(cl_ord_id="c")).price == "95.00"
+        assert await session.replace("d", "c", LIMIT) == ""
+        assert (await session.at.reader.order(cl_ord_id="d")).price == "90.00"
 
 
 async def test_terms_are_not_taken_for_those_of_another_order_with_the_same_name(market):
@@ -143,12 +146,3 @@ async def test_the_status_of_an_order_has_its_terms(market, order, fields):
     async with market() as session:
         await session.send("D", "a", order)
         assert (await session.send("H", "a", {})).items() >= fields.items()
-
-
-def test_a_node_of_an_older_program_tells_no_terms():
-    order = pb.OrderResponse(found=True, side=pb.SIDE_BUY, price="90", cum_qty="0")
-    check_terms({40: "2", 59: "1"}, {}, order)
-    with pytest.raises(ValueError, match=r"TimeInForce\(59\) 0 is not the order's 1"):
-        check_terms({59: "0"}, {59: "1"}, order)
-    with pytest.raises(ValueError, match=r"MaxFloor\(111\) 2 cannot be compared, because a node of an older version"):
-        check_terms({111: "2"}, {}, order)

@@ -9,7 +9,7 @@ from matchengine.gateways.fix.codec import Message
 
 HEADER = {49: "X", 56: "A", 34: "2", 52: "20270101-00:00:00"}
 NEW = {37: "1", 17: "a", 150: "0", 39: "0", 11: "x", 55: "A", 54: "1", 38: "10", 151: "10", 14: "0", 6: "0"}
-FILL = NEW | {17: "b", 150: "F", 39: "1", 32: "4", 31: "5", 151: "6", 14: "4"}
+FILL = NEW | {17: "b", 150: "F", 39: "1", 6: "5", 32: "4", 31: "5", 151: "6", 14: "4"}
 
 
 @pytest.mark.parametrize(
@@ -20,6 +20,7 @@ FILL = NEW | {17: "b", 150: "F", 39: "1", 32: "4", 31: "5", 151: "6", 14: "4"}
         (FILL | {31: None}, "is missing"),
         (FILL | {32: "3"}, "not the sum of the fills"),
         (FILL | {40: "3"}, "StopPx is missing"),
+        (FILL | {6: "0"}, "AvgPx does not fit"),
         (FILL | {11: "y"}, "chain of ClOrdIDs"),
         (NEW | {17: "0", 150: "I", 39: "5"}, "does not fit the ExecType"),
         (NEW | {17: "b", 150: "4", 39: "4", 151: "0", 38: None}, "OrderQty is missing"),

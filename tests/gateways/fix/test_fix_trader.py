@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from matchengine.gateways.fix import report_feed
 from matchengine.gateways.fix.codec import Decoder, frame, pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import DICTIONARY
@@ -18,7 +17,6 @@ from matchengine.gateways.fix.trader import FixTrader
 from matchengine.v1 import exchange_pb2 as pb
 
 START = 1_800_000_000 * SECOND
-REPORT = pb.Report(exec_type="D", ord_status="0", text_id="a", leaves_qty="1", cum_qty="0", exchange_time=START)
 
 
 class Log:
@@ -58,7 +56,9 @@ def say(trader, kind, number, *fields):
 
 
 def tell(trader, count):
-    asyncio.run(trader._feed._publish([REPORT] * count))
+    first, state = trader._feed.position + 1, {"ord_status": "0", "leaves_qty": "1", "exchange_time": START}
+    told = [pb.Report(exec_type="D", sequence=sequence, **state) for sequence in range(first, first + count)]
+    asyncio.run(trader._feed._publish(told))
 
 
 def test_numbers_are_reserved_before_they_are_used(trader, log):
@@ -109,26 +109,6 @@ def test_a_question_is_asked_anew_on_a_new_connection(trader):
         assert [message.type for message in Decoder().feed(bytes(trader.session.output))] == ["1"]
 
 
-@pytest.mark.parametrize(("recalled", "average"), [(4, "2"), (3, "0")])
-def test_an_average_price_is_known_unless_the_first_trades_are_too_old(trader, monkeypatch, recalled, average):
-    monkeypatch.setattr(report_feed, "_RECALLED", recalled)
-    fill = {"order_id": 1, "last_px": "2", "last_qty": "1", "ord_status": "1"}
-    trades = [pb.Report(sequence=n, cum_qty=str(n - 1), leaves_qty=str(6 - n), **fill) for n in range(2, 6)]
-
-    async def open_orders():
-        return [pb.OrderResponse(order_id=1, cum_qty="4")]
-
-    async def executions(first, limit, **_):
-        """A page may have fewer trades than its limit, although there are more."""
-        page = trades[first - 2 :][: min(limit, 2)]
-        return pb.ExecutionsResponse(reports=page, next=first + len(page), more=page[-1] is not trades[-1])
-
-    vars(trader._reader).update(open_orders=open_orders, executions=executions)
-    trader._feed.position = 5
-    asyncio.run(trader.recall())
-    assert trader._feed.orders.find(1).average == average
-
-
 def test_a_session_that_another_gateway_has_claimed_is_lost(trader, log):
     log.stored = pb.GatewaySession(name="X/ALICE", epoch=4)
     with pytest.raises(SessionLostError):
@@ -157,7 +137,7 @@ def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
     trader._exchange = SimpleNamespace(send=send)
     vars(trader._reader).update(last_report=last_report)
     # An order that the session knows is cancelled without a look at it.
-    trader._feed.orders.learn(pb.OrderResponse(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
+    trader._feed.orders.update(pb.Report(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
     trader.receive(say(trader, "F", 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(START))))
     asyncio.run(run())
     assert [command.session.next_in for command in sent] == [7, 7]

@@ -3,38 +3,41 @@
 Rules of this file.  Answers say only what the feed of the account does not: rejections, the end of a mass cancellation,
 and how an order is.  Each comes behind the reports of earlier requests, and before those of later ones.  A message that
 was executed before is only answered.  An order that its sender calls a possible repetition is executed only if the
-exchange does not know its ClOrdID.
+journal does not have its ClOrdID.  No order is called unknown that may be beyond the retention.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import aclosing, suppress
 from typing import Final
 
-import msgspec
-
+from matchengine.errors import ForbiddenError, GapError
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.codec import Message
-from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, SECOND, business_reject
-from matchengine.gateways.fix.order_terms import FixTerms, check_terms, reported_terms, terms_of
-from matchengine.gateways.fix.orders import command_of, plain_request
+from matchengine.gateways.fix.fix_session import SECOND
+from matchengine.gateways.fix.order_terms import FixTerms, fault_in, reported_terms
+from matchengine.gateways.fix.orders import command_of, id_in, plain_request
 from matchengine.gateways.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.reports import OutgoingMessage
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import parse_time
-from matchengine.gateways.fix.tracked_orders import TrackedOrder
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_tracker import client_id, is_open, report_of
+from matchengine.venue.typed_records import AnyReport
 
-#: Reads of an order that only some nodes remember, each from another node.
-_QUERIES: Final = 5
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
 #: Reports that are not in the feed of the account.
 _REJECTIONS: Final = ("8", "9")
+#: OrdType (40).
+_LIMIT: Final = "2"
 
 
 class MessageExecutor:
@@ -77,20 +80,20 @@ class MessageExecutor:
     def _read(self, message: Message, make: Callable[..., pb.Command] = pb.Command) -> FixRequest:
         """The request with its command, or with the reason for which the exchange cannot execute it."""
         try:
-            plain = plain_request(message)
-            command = command_of(plain, self._settings, make)
+            command = command_of(plain_request(message), self._settings, make)
         except ValueError as error:
             return FixRequest(message, reason=str(error))
         name = message.values[11]
         # The report of the cancellation would have the ClOrdID of an order that stays open.
         if message.type == "F" and name != message.values[41] and self._namesakes(name) and not message.is_known:
             return FixRequest(message, reason=reports.DUPLICATE)
-        return FixRequest(message, terms_of(plain) if message.type in FIRST_REPORTS else {}, command)
+        return FixRequest(message, command)
 
     def _namesakes(self, name: str) -> list[FixTerms]:
         """The terms of the open order with a ClOrdID, and of those that are about to get it."""
-        orders = (self._feed.orders.by_name.get(name), *self._feed.pending.naming(name))
-        return [order.terms for order in orders if order is not None]
+        found = [request.terms for request in self._feed.pending.naming(name)]
+        order = self._feed.orders.find(name)
+        return found if order is None else [reported_terms(order), *found]
 
     def _fits_known_order(self, request: FixRequest) -> bool:
         """Whether a request is a new order, or repeats the terms of one that the session knows; it gets them all."""
@@ -98,9 +101,9 @@ class MessageExecutor:
             return True
         known = self._namesakes(request.message.values[41])
         # Of two, only the exchange knows which one has the name.
-        if len(known) != 1 or not request.terms.items() <= known[0].items():
+        if len(known) != 1 or fault_in(request.terms, known[0]):
             return False
-        request.terms = known[0]
+        request.order_terms = known[0]
         return True
 
     async def execute(self, requests: Sequence[FixRequest]) -> None:
@@ -127,30 +130,55 @@ class MessageExecutor:
             return reports.mass_canceled(message, 0, reason)
         name = message.get(11 if message.type == "D" else 41)
         order = feed.orders.find(name) if is_caught_up else None
-        # The tracker has no earlier names and no old orders.  A node would also report what later requests have done.
-        if order is None and (not is_caught_up or (message.type != "D" and not feed.pending.naming(name))):
-            order = self._as_reported(await self._order(name), is_caught_up=is_caught_up)
+        must_read = message.type != "D" or reason == reports.DUPLICATE
+        # The tracker has no earlier names and no ended orders.  A node would also report what later requests have done.
+        if order is None and (not is_caught_up or (must_read and not feed.pending.naming(name))):
+            try:
+                order = await self._as_heard(await self._order(name), is_caught_up=is_caught_up)
+            except GapError as error:
+                # An OrderCancelReject has to have an OrdStatus.
+                if message.type != "D":
+                    why = "the order is not open" if reason == reports.UNKNOWN_ORDER else reason
+                    return reports.refusal(message, f"{why}; {error}")
         if message.type != "D":
             return reports.rejected_change(message, order, reason, feed.account)
-        is_namesake = order is not None and order.name == name and (order.is_open or reason == reports.DUPLICATE)
+        is_namesake = order is not None and client_id(order) == name and (is_open(order) or reason == reports.DUPLICATE)
         return reports.rejected_order(message, order if is_namesake else None, reason, feed.account)
 
     # --- messages that depend on how an order is now -------------------------------------------
 
     async def query_and_execute(self, message: Message) -> None:
         """Execute and answer a message that :meth:`take_together` has not taken."""
-        if message.type == "H":
-            await self._report_status(message, await self._order(message.get(11)))
-        elif (request := self._read(message)).reason:
-            await self.execute([request])
-        elif message.is_known:
-            await self._answer_again(message)
-        elif message.type == "q":
-            await self._cancel_all(request)
-        elif _is_repeated(message):
-            await self._execute_once(request)
+        try:
+            if message.type == "H":
+                await self._answer_status_request(message)
+            elif (request := self._read(message)).reason:
+                await self.execute([request])
+            elif message.is_known:
+                await self._answer_again(message)
+            elif message.type == "q":
+                await self._cancel_all(request)
+            elif _is_repeated(message):
+                await self._execute_once(request)
+            else:
+                await self._execute_alone(request)
+        except GapError as error:
+            await self._refuse(message, str(error))
+
+    async def _refuse(self, message: Message, text: str) -> None:
+        await self._feed.catch_up()
+        self._feed.send(reports.refusal(message, text))
+
+    async def _answer_status_request(self, message: Message) -> None:
+        try:
+            key = id_in(message, 37, "OrderID") or message.get(11)
+        except ValueError as error:
+            await self._refuse(message, str(error))
+            return
+        if key:
+            await self._report_status(message, await self._order(key))
         else:
-            await self._execute_alone(request)
+            await self._refuse(message, "ClOrdID(11) is missing, and so is OrderID(37)")
 
     async def _cancel_all(self, request: FixRequest) -> None:
         assert request.command is not None
@@ -168,35 +196,31 @@ class MessageExecutor:
 
     async def _fault_of_target(self, request: FixRequest) -> str:
         """Why a request cannot cancel or replace the order that it names, or ``""``."""
-        name, orders = request.message.get(41), self._feed.orders
-        # Most often the order has just been filled, for which a node would have to search its history.
-        if await self._feed.catch_up() and (known := orders.find(name)) and not known.is_open:
-            return reports.UNKNOWN_ORDER
-        order = await self._order(name)
+        name = request.message.get(41)
+        order = await self._order(name, since=MAX_INT64)
         if not _is_open_as(order, name):
             return reports.UNKNOWN_ORDER
-        terms = known.terms if (known := orders.find(order.order_id)) else {}
-        try:
-            check_terms(request.terms, terms, order)
-        except ValueError as error:
-            return str(error)
-        # The next request that writes them in this way needs no query.
-        terms |= request.terms
-        return ""
+        named, terms = request.terms, reported_terms(report_of(order))
+        # A triggered stop and a fixed peg stand in the book as limit orders, and may be called that.
+        if named.get(40) == _LIMIT and not (order.stop_price or order.trail or order.peg):
+            del named[40]
+        request.order_terms = terms
+        return fault_in(named, terms)
 
     async def _answer_again(self, message: Message) -> None:
         """Answer a message that was executed before, unless the client gets its report again."""
-        await self._feed.catch_up()
         if message.type == "q":
             # The orders that it has cancelled are in the reports.
+            await self._feed.catch_up()
             self._feed.send(reports.mass_canceled(message, None))
             return
-        exec_type, tag = FIRST_REPORTS[message.type]
+        order = pb.OrderResponse()
         # The report of a cancellation does not name the request if another gateway has executed that.
-        if message.type != "F" and (exec_type, message.get(tag)) in self._feed.heard:
-            return
-        order = await self._order(message.get(tag))
-        if message.type == "G" and not order.order_id:
+        if message.type != "F":
+            order = await self._order(message.get(11), since=_first_sent(message))
+            if order.order_id and await self._comes_again(message, order.order_id):
+                return
+        if message.type != "D" and not order.order_id:
             order = await self._order(message.get(41))
         if message.type != "D" and _is_open_as(order, message.get(41)):
             # A status with the ClOrdID of the request would pass for its success.
@@ -204,55 +228,71 @@ class MessageExecutor:
         else:
             await self._report_status(message, order)
 
+    async def _comes_again(self, message: Message, order_id: int) -> bool:
+        """Whether the feed brings the first report of an order or a replacement."""
+        wanted, reader = (FIRST_REPORTS[message.type][0], message.get(11)), self._reader
+        with suppress(GapError):
+            async with aclosing(reader.pages(reader.past_reports, order_id=order_id)) as pages:
+                async for page in pages:
+                    later = (report for report in page.reports if report.sequence > self._feed.began)
+                    if any((report.exec_type, client_id(report)) == wanted for report in later):
+                        return True
+        return False
+
     async def _execute_once(self, request: FixRequest) -> None:
         """Execute a request that the exchange does not know; report the status of the order that it knows."""
         message = request.message
-        for _ in range(_QUERIES):
-            order = await self._order(message.get(11))
-            if order.order_id:
-                await self._report_status(message, order)
-                return
-            # A node of an older version may say 0, which means nothing.
-            if order.ord_status or 0 < order.known_since < _first_sent(message):
-                await self._execute_alone(request)
-                return
-        text = "the exchange does not remember whether this order was executed; ask for the status of your orders"
-        await self._feed.catch_up()
-        self._feed.send(OutgoingMessage(BUSINESS_REJECT, business_reject(message, 0, text)))
+        order = await self._order(message.get(11), since=_first_sent(message))
+        if order.order_id:
+            await self._report_status(message, order)
+        else:
+            await self._execute_alone(request)
 
-    async def _order(self, name: str) -> pb.OrderResponse:
-        """The order that has or had a client id, as far as it is known."""
-        # An order with a name that is not valid has not existed since the first nanosecond.
-        return await self._reader.order(cl_ord_id=name) if number_of(name) else pb.OrderResponse(known_since=1)
+    async def _order(self, key: int | str, since: int = 1) -> pb.OrderResponse:
+        """The account's order with an OrderID (a number), or that has or had a ClOrdID; empty if there is none.
+
+        GapError if there may have been one after the time ``since``, which no node keeps.
+        """
+        if isinstance(key, int):
+            try:
+                order = await self._reader.order(order_id=key)
+            except ForbiddenError:
+                return pb.OrderResponse()
+            if order.order_id and order.account != self._reader.account:
+                return pb.OrderResponse()
+        else:
+            order = await self._reader.order(cl_ord_id=key) if number_of(key) else pb.OrderResponse()
+        if not order.order_id and order.known_since > max(1, since):
+            raise no_longer_kept(f"order {key}", order.known_since)
+        return order
 
     async def _report_status(self, request: Message, read: pb.OrderResponse) -> None:
         """Answer with the state of an order that was read just now."""
         feed = self._feed
-        order = self._as_reported(read, is_caught_up=await feed.catch_up())
-        if order is None and not read.ord_status:
-            # No node knows the ClOrdID of a request to cancel.
-            order = feed.orders.find(request.get(11))
+        order = await self._as_heard(read, is_caught_up=await feed.catch_up())
         if order is None:
-            feed.send(reports.unknown_order(request, read.reason, feed.account))
+            feed.send(reports.unknown_order(request, feed.account))
         else:
-            feed.send(reports.order_status(order, feed.account, request))
+            feed.send(reports.order_status(order, feed.account, request, read.stop_price))
 
     async def statuses(self, orders: Iterable[pb.OrderResponse]) -> list[OutgoingMessage]:
-        """How orders are that were read just now."""
-        is_caught_up = await self._feed.catch_up()
-        found = (self._as_reported(order, is_caught_up=is_caught_up) for order in orders)
-        return [reports.order_status(order, self._feed.account) for order in found if order is not None]
+        """How open orders are that were read just now, without those that have ended since."""
+        feed = self._feed
+        is_caught_up = await feed.catch_up()
+        heard = ((feed.orders.find(each.order_id) if is_caught_up else report_of(each), each) for each in orders)
+        return [reports.order_status(order, feed.account, None, read.stop_price) for order, read in heard if order]
 
-    def _as_reported(self, read: pb.OrderResponse, *, is_caught_up: bool) -> TrackedOrder | None:
+    async def _as_heard(self, read: pb.OrderResponse, *, is_caught_up: bool) -> AnyReport | None:
         """An order that was read, if there is one; as the client has heard of it last, if it ``is_caught_up``."""
         if not read.order_id:
             return None
-        order, known = TrackedOrder.of(read), self._feed.orders.find(read.order_id)
-        if known is None:
-            return msgspec.structs.replace(order, terms=order.terms | reported_terms(read))
-        if is_caught_up or (known.status, known.leaves, known.traded) == (order.status, order.leaves, order.traded):
-            order = known
-        return msgspec.structs.replace(order, terms=known.terms | reported_terms(read))
+        feed, order = self._feed, report_of(read)
+        if not (is_caught_up and await feed.reach(order.sequence)):
+            return order
+        if (heard := feed.orders.find(read.order_id)) is not None or not read.found:
+            return heard or order
+        # It has ended since it was read.
+        return report_of(await self._order(read.order_id))
 
 
 def _is_open_as(order: pb.OrderResponse, name: str) -> bool:

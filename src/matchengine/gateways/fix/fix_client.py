@@ -15,10 +15,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
+from matchengine.gateways.fix.codec import pack
 from matchengine.gateways.fix.fix_session import FixSession, too_low
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
 from matchengine.gateways.fix.market_data import MarketData
 from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
+from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
 from matchengine.gateways.fix.trader import FixTrader
 
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _POSS_RESEND: Final = "97=Y\x01"
+_REMEDY: Final = "log on with ResetSeqNumFlag(141)=Y"
+_RESTORED: Final = "the exchange was restored from a backup, and what happened after that backup is void"
 
 
 class FixClient:
@@ -70,8 +74,8 @@ class FixClient:
         self._period: int | None = 0
         #: Some libraries count the Logout that refuses a Logon.  They then skip messages, as if they had read them.
         self._may_skip = False
-        #: Types and bodies of rejections that the client may not have read when its numbers began again.
-        self._rejections: list[tuple[str, str]] = []
+        #: Types and bodies of the messages that follow the next Logon, and are in no feed.
+        self._untold: list[tuple[str, str]] = []
         self._running: list[asyncio.Task[None]] = []
         self._seat: Seat | None = None
         #: Whether the client wants its orders to be cancelled when it has lost its connection.
@@ -130,6 +134,15 @@ class FixClient:
         """Whether these numbers belong to an earlier period.  Those from before there was a schedule do not."""
         return 0 < stored.began < (self._period or 0)
 
+    @property
+    def _cluster(self) -> int:
+        """The identity of the cluster as sessions have it; 0 if it has none."""
+        return int(self._reader.cluster.id or "0", 16)
+
+    def _is_restored(self, stored: pb.GatewaySession) -> bool:
+        """Whether these numbers come from the backup of another cluster."""
+        return bool(self._cluster) and stored.cluster not in (0, self._cluster)
+
     def _began(self, stored: pb.GatewaySession, now: int) -> int:
         """When these numbers began, as far as a schedule needs that."""
         return 0 if self.settings.schedule is None else stored.began or now
@@ -140,9 +153,11 @@ class FixClient:
         Otherwise the client would be let in when its attempts have used up the difference, and the orders that it has
         numbered meanwhile would count as executed.
         """
-        remedy = "log on with ResetSeqNumFlag(141)=Y"
+        if self._is_restored(stored):
+            # The client would send its orders since the backup again.
+            raise LogonRefusedError(f"{_RESTORED}; {_REMEDY}", stored.next_out)
         if stored.next_in == MUST_RESET:
-            raise LogonRefusedError(f"MsgSeqNum was too low in an earlier Logon; {remedy}", stored.next_out)
+            raise LogonRefusedError(f"MsgSeqNum was too low in an earlier Logon; {_REMEDY}", stored.next_out)
         trader = self._trader
         expected = stored.next_in if trader is None else trader.session.next_in
         if number >= expected:
@@ -153,7 +168,7 @@ class FixClient:
         # Without a claim: another gateway at which the client is connected goes on, and stores its numbers again.
         stored.next_in, stored.began = MUST_RESET, self._began(stored, now)
         await self._log.store(stored)
-        raise LogonRefusedError(f"{too_low(expected, number)}; {remedy}", stored.next_out)
+        raise LogonRefusedError(f"{too_low(expected, number)}; {_REMEDY}", stored.next_out)
 
     async def _go_on(self, trader: FixTrader, number: int, *, begins_again: bool) -> None:
         """Keep the session for a Logon, unless something that the client has not read cannot come with its number."""
@@ -174,8 +189,9 @@ class FixClient:
         with suppress(SessionLostError):
             await self._store_all(trader)
         if begins_again:
-            # The log does not have them, and the client cannot send their orders again.
-            self._rejections += [each for each in trader.session.unread() if _is_rejection(*each)]
+            # The feed of the account does not have them, and the client cannot send their orders again.
+            unread = (each for each in trader.session.unread() if _is_rejection(*each))
+            self._untold += [(kind, _POSS_RESEND + body.removeprefix(_POSS_RESEND)) for kind, body in unread]
         self._end()
 
     async def _store_all(self, trader: FixTrader) -> None:
@@ -193,9 +209,14 @@ class FixClient:
         is_new = not claimed.next_in
         if is_new:
             claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = int(logon.get(34)), 1, 1, last_known
-        elif self._is_over(claimed):
+        elif self._is_over(claimed) or self._is_restored(claimed):
             claimed.next_in = claimed.answered = claimed.next_out = 1
             claimed.began = 0
+        if self._is_restored(claimed):
+            kind, body = news("The exchange was restored", f"{_RESTORED}; ask for the status of your orders")
+            self._untold.append((kind, pack(body)))
+        if claimed.cluster != self._cluster and await self._log.can_name_cluster():
+            claimed.cluster = self._cluster
         claimed.began = self._began(claimed, now)
         # It is higher if the client had another account.
         claimed.reported = min(claimed.reported, last_known)
@@ -219,7 +240,7 @@ class FixClient:
             await trader.store(reserves=True)
         except SessionLostError:
             raise RefusedError("another gateway has claimed the session") from None
-        await trader.recall()
+        await trader.read_orders()
         return trader
 
     def start(self, run: Coroutine[None, None, None]) -> asyncio.Task[None]:
@@ -298,15 +319,13 @@ class FixClient:
         assert self._trader is not None
         self._leave()
         self._trader.logged_on(link)
-        for kind, body in self._rejections:
-            self._trader.session.send_packed(
-                kind, [_POSS_RESEND + body.removeprefix(_POSS_RESEND)], time.time_ns(), is_kept=True
-            )
-        self._rejections = []
+        for kind, body in self._untold:
+            self._trader.session.send_packed(kind, [body], time.time_ns(), is_kept=True)
+        self._untold = []
         following = self.start(self._trader.follow(link))
         renewing = self.start(self._trader.renew()) if self._cancels else None
         market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self._on_change)
-        self._seat = Seat(link, following, renewing, market_data)
+        self._seat = Seat(link, following, self.start(self._trader.send_trades(link)), renewing, market_data)
         self._is_away.clear()
         logger.info("%(client)s: logged on", {"client": self.comp_id})
 
@@ -325,6 +344,7 @@ class FixClient:
             if self._seat.link.is_open:
                 self._seat.link.abort()
             self._seat.following.cancel()
+            self._seat.sending_trades.cancel()
             if self._seat.renewing is not None:
                 self._seat.renewing.cancel()
             self._seat.market_data.close()
@@ -382,5 +402,6 @@ class Seat(NamedTuple):
 
     link: ClientLink
     following: asyncio.Task[None]
+    sending_trades: asyncio.Task[None]
     renewing: asyncio.Task[None] | None
     market_data: MarketData

@@ -14,7 +14,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
 
-from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError
+from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError, WrongClusterError
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_client import FixClient
 from matchengine.gateways.fix.link import FixLink
@@ -24,7 +24,9 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.cluster_check import successor_of
+from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
@@ -77,18 +79,34 @@ class FixGateway:
     async def run(self) -> None:
         """Serve clients whenever there is a cluster.
 
-        Raises RefusedError if its feature level is too low, and WrongClusterError if another one takes its place.
+        Raises RefusedError if its nodes are too old or its feature level is too low, and WrongClusterError if the
+        addresses lead to several clusters at the start.
         """
         task = asyncio.current_task()
         assert task is not None
         while True:
             try:
                 await self._connect_and_serve()
-            except (NoLeaderError, SessionExpiredError, UnknownOutcomeError) as error:
+            except (NoLeaderError, SessionExpiredError, UnknownOutcomeError, WrongClusterError) as error:
                 if task.cancelling():
                     raise asyncio.CancelledError from error  # a task group raises its error instead
                 logger.warning("waiting for the cluster: %(error)s", {"error": error})
+                if isinstance(error, WrongClusterError):
+                    await self._look_for_successor(error)
             await asyncio.sleep(_PAUSE_S)
+
+    async def _look_for_successor(self, error: WrongClusterError) -> None:
+        """Go on with the cluster that has replaced this gateway's, as a restored one does, if there is one."""
+        if not self._cluster.id:
+            raise error
+        channels = Channels(self._config.tls, cluster=self._cluster)
+        try:
+            successor = await successor_of(parse_addresses(self._config.nodes), channels)
+        finally:
+            await channels.close()
+        if successor:
+            logger.warning("cluster %(new)s has replaced %(old)s", {"new": successor, "old": self._cluster.id})
+            self._cluster = ClusterIdentity(successor)
 
     async def _connect_and_serve(self) -> None:
         """Begin with nothing but what is in the log, as a new process does."""
@@ -99,9 +117,9 @@ class FixGateway:
                 exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
                 log = SessionLog(for_sessions)
                 # Its one stream has the reports of all clients, which are too many for a small window.
-                all_reports = (await stack.enter_async_context(self._reader(1, None))).shared_reports(
-                    lambda: exchange.session.leader
-                )
+                shared = await stack.enter_async_context(self._reader(1, None))
+                await shared.journal_status()  # nodes without a journal are refused at once
+                all_reports = shared.shared_reports(lambda: exchange.session.leader)
                 for comp_id, settings in config.sessions.items():
                     reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
                     self.clients[comp_id] = FixClient(

@@ -15,8 +15,11 @@ from matchengine.gateways.fix.orders import (
     BASIS_POINTS,
     DECIMALS,
     FIXED,
+    NO_ORDER,
+    ORD_TYPES,
     PEGGED,
     PEGS,
+    POST_ONLY,
     SIDES,
     TIMES_IN_FORCE,
     TRAILING,
@@ -24,6 +27,7 @@ from matchengine.gateways.fix.orders import (
 )
 from matchengine.gateways.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import AnyReport
 
 #: Values by their tags.
 FixTerms: TypeAlias = dict[int, str]
@@ -50,16 +54,11 @@ _NAMES: Final = {
 _IDENTITY: Final = frozenset({37, 55, 54})
 #: By the type of a request.  ExecInst and Price are terms only in part.
 _TAGS: Final = {"D": frozenset(_NAMES) - {18, 37, 44}, "F": _IDENTITY, "G": frozenset(_NAMES) - {18, 44}}
-#: The exchange keeps these only while a stop order waits, or a price follows the book.
-_OF_TYPE: Final = frozenset({18, 40, 44, 99, 211, 835, 836})
-#: Nodes of an older version do not report these, and every replacement may have them.
-_USUAL: Final = frozenset({40, 59})
-_TIMES_IN_FORCE: Final = {value: code for code, value in TIMES_IN_FORCE.items() if code}
-_PEGS: Final = {value: code for code, value in PEGS.items()}
+#: OrdType (40) and TimeInForce (59), by the values of the exchange.
+_ORD_TYPE_CODES: Final[dict[int, str]] = {value: code for code, value in ORD_TYPES.items()}
+TIME_IN_FORCE_CODES: Final[dict[int, str]] = {value: code for code, value in TIMES_IN_FORCE.items() if code}
+_PEGS: Final[dict[int, str]] = {value: code for code, value in PEGS.items()}
 _DAY: Final = "0"
-_GTD: Final = "6"
-#: OrderID (37) of an order that has none.
-NO_ORDER: Final = "NONE"
 
 
 def terms_of(message: Message) -> FixTerms:
@@ -80,82 +79,74 @@ def terms_of(message: Message) -> FixTerms:
     return terms
 
 
-def reported_terms(order: pb.OrderResponse) -> FixTerms:
-    """The terms of an open order, as far as its node reports them."""
-    terms = {40: _ord_type(order)} if order.time_in_force else {}
-    if order.stop_price:
-        terms[99] = order.stop_price
-    if order.peg:
-        terms |= {40: PEGGED, 18: _PEGS[order.peg], 211: order.peg_offset or "0", 835: "0", 836: "0"}
-    elif order.trail.endswith("%"):
-        terms |= {18: TRAILING, 211: f"{Decimal(order.trail[:-1]).scaleb(2):f}", 835: "0", 836: BASIS_POINTS}
-    elif order.trail:
-        terms |= {18: TRAILING, 211: order.trail, 835: "0", 836: "0"}
-    if order.time_in_force:
-        terms[59] = _TIMES_IN_FORCE[order.time_in_force]
+def reported_terms(order: AnyReport) -> FixTerms:
+    """The terms of an order as a report has them, with quantity, price and post-only."""
+    terms = {
+        37: str(order.order_id),
+        55: order.symbol,
+        54: str(order.side),
+        40: _ORD_TYPE_CODES.get(order.ord_type, ""),
+        59: TIME_IN_FORCE_CODES.get(order.time_in_force, ""),
+        38: order.order_qty,
+        44: order.price,
+        99: order.stop_price,
+        110: order.min_quantity,
+        111: order.display_quantity,
+    }
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         terms[126] = format_time(order.expire_time)
-    if order.display_quantity:
-        terms[111] = order.display_quantity
-    return terms
+    if order.peg:
+        terms |= {40: PEGGED, 18: _PEGS[order.peg], 211: order.peg_offset or "0", 835: "0" if order.floating else FIXED}
+    elif order.trail.endswith("%"):
+        terms |= {40: PEGGED, 18: TRAILING, 211: f"{Decimal(order.trail[:-1]).scaleb(2):f}", 836: BASIS_POINTS}
+    elif order.trail:
+        terms |= {40: PEGGED, 18: TRAILING, 211: order.trail}
+    if order.post_only:
+        terms[18] = f"{POST_ONLY} {terms.get(18, '')}".strip()
+    return {tag: value for tag, value in terms.items() if value}
 
 
-def _ord_type(order: pb.OrderResponse) -> str:
-    if order.trail:
-        return PEGGED
-    if order.stop_price:
-        return "4" if order.price else "3"
-    return "2" if order.price else "1"
-
-
-def check_terms(terms: FixTerms, known: FixTerms, order: pb.OrderResponse) -> None:
-    """Raise ValueError if a request names ``terms`` that an open order does not have.
-
-    ``known`` has those with which the order was sent, of which the exchange does not keep all.
-    """
-    reported = {**reported_terms(order), 37: str(order.order_id), 55: order.symbol, 54: str(order.side)}
-    for tag in _NAMES:
-        if tag not in terms or _is_same(tag, terms[tag], known.get(tag)) or _holds(tag, terms[tag], order, reported):
+def fault_in(named: FixTerms, terms: FixTerms) -> str:
+    """Why a request that has ``named`` some terms does not fit an order with these ``terms``, or ``""``."""
+    if named.items() <= terms.items():
+        return ""
+    for tag, name in _NAMES.items():
+        if tag not in named or ((has := _value_in(terms, tag)) and _holds(tag, named[tag], has, terms)):
             continue
-        has = reported.get(tag) or known.get(tag)
-        if has or order.time_in_force or tag not in _USUAL:
-            raise ValueError(f"{_NAMES[tag]}({tag}) {terms[tag]} {_rule(tag, has, order)}")
+        field = f"{name}({tag}) {named[tag]}"
+        if tag in _IDENTITY:
+            return f"{field} is not the order's {has}"
+        if tag == 44:
+            return f"{field} is a limit that the order's price {has} breaks; move the order with OrdType(40) 2"
+        why = "a term of the order, and a replacement cannot add"
+        if has:
+            why = f"the order's {has}, and a replacement cannot change"
+        return f"{field} is not {why} it; cancel the order and send a new one"
+    return ""
 
 
-def _is_same(tag: int, value: str, other: str | None) -> bool:
-    return other is not None and (Decimal(value) == Decimal(other) if tag in DECIMALS else value == other)
-
-
-def _holds(tag: int, value: str, order: pb.OrderResponse, reported: FixTerms) -> bool:
-    """Whether a field says what is true of the order, of which ``reported`` has the fields."""
+def _value_in(terms: FixTerms, tag: int) -> str:
+    """What an order has in a field, also by default or in another field; ``""`` if nothing."""
     if tag in (126, 432):
-        time = min((parse_time if tag == 126 else parse_date)(value), MAX_INT64)
-        # The status of an order has whole milliseconds.
-        return bool(order.expire_time) and (time == order.expire_time or value == reported.get(tag))
+        return next((_expiry(each, terms[each]) for each in (126, 432) if each in terms), "")
+    if tag in (211, 835, 836) and terms.get(40) == PEGGED:
+        return terms.get(tag, "0")
+    return terms.get(tag, "").removeprefix(POST_ONLY).strip() if tag == 18 else terms.get(tag, "")
+
+
+def _holds(tag: int, value: str, has: str, terms: FixTerms) -> bool:
+    """Whether a field says what is true of an order with these ``terms``, which ``has`` a value there."""
+    if tag in (126, 432):
+        return _expiry(tag, value) == has
     if tag == 54:
-        return SIDES.get(value) == order.side
-    if tag == 110:
-        # The exchange does not keep the minimum: an order rests only after it has traded that much.
-        return 0 < Decimal(value) <= Decimal(order.cum_qty)
-    if tag == 59 and value == _GTD:
-        # An order until the next midnight is reported as a day order.
-        return bool(order.expire_time)
-    if tag == 211 and order.trail:
-        value = value.removeprefix("-")
-    return _is_same(tag, value, (order.price or None) if tag == 44 else reported.get(tag))
+        return SIDES.get(value) == SIDES[has]
+    if tag == 44:
+        return Decimal(has) <= Decimal(value) if SIDES[terms[54]] == pb.SIDE_BUY else Decimal(has) >= Decimal(value)
+    if tag == 211 and terms.get(18) == TRAILING:
+        return Decimal(value).copy_abs() == Decimal(has).copy_abs()
+    return Decimal(value) == Decimal(has) if tag in DECIMALS else value == has
 
 
-def _rule(tag: int, has: str | None, order: pb.OrderResponse) -> str:
-    """Why a field is refused, behind its name and value; ``has`` is the order's value, if one is known."""
-    if tag in (126, 432) and order.expire_time:
-        has = format_time(order.expire_time)
-    if tag in _IDENTITY:
-        return f"is not the order's {has}"
-    if has:
-        return f"is not the order's {has}, and a replacement cannot change it; cancel the order and send a new one"
-    if not order.time_in_force:
-        return "cannot be compared, because a node of an older version does not report it; leave the field out"
-    if tag in _OF_TYPE:
-        remedy = f"leave it out, with OrdType(40) {reported_terms(order)[40]}"
-        return f"is not a term that the order has now, and a replacement cannot add it; {remedy}"
-    return "is not a term of the order, and a replacement cannot add it; cancel the order and send a new one"
+def _expiry(tag: int, value: str) -> str:
+    """ExpireTime or ExpireDate as reports have it: in whole milliseconds."""
+    return format_time(min((parse_time if tag == 126 else parse_date)(value), MAX_INT64))

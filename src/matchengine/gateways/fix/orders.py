@@ -22,10 +22,13 @@ from matchengine.v1 import exchange_pb2 as pb
 #: Fields of a protobuf message by their names.  To make it of these is quicker than to set them one by one.
 _Fields: TypeAlias = dict[str, Any]
 
+#: OrderID (37) of an order that has none.
+NO_ORDER: Final = "NONE"
 #: Side (54).  The exchange does not distinguish a short sale from another one.
 SIDES: Final = {"1": pb.SIDE_BUY, "2": pb.SIDE_SELL, "5": pb.SIDE_SELL, "6": pb.SIDE_SELL}
+SHORT_SIDES: Final = ("5", "6")
 #: OrdType (40).
-_ORD_TYPES: Final = {
+ORD_TYPES: Final = {
     "1": pb.ORD_TYPE_MARKET,
     "2": pb.ORD_TYPE_LIMIT,
     "3": pb.ORD_TYPE_STOP,
@@ -45,7 +48,7 @@ TIMES_IN_FORCE: Final = {
 #: OrdType (40): an order whose price follows another one.
 PEGGED: Final = "P"
 #: ExecInst (18), which may have the first of these beside a peg.
-_POST_ONLY: Final = "6"
+POST_ONLY: Final = "6"
 PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
 TRAILING: Final = "a"
 #: PegMoveType (835): the price does not follow the market.
@@ -55,12 +58,12 @@ BASIS_POINTS: Final = "1"
 #: ExecInst (18) that asks for nothing, or for what the exchange does anyway: not held, work, held, OK to cross, no
 #: change on corporate actions, and to stay through a failure or a halt.
 _IDLE_INSTRUCTIONS: Final = frozenset("125BEFHJ")
-_INSTRUCTIONS: Final = frozenset({_POST_ONLY, TRAILING, *PEGS})
+_INSTRUCTIONS: Final = frozenset({POST_ONLY, TRAILING, *PEGS})
 
 #: The values that are offered, of fields to which FIX gives more.
 _OFFERED: Final = {
     54: ("Side", [*SIDES]),
-    40: ("OrdType", [*_ORD_TYPES, PEGGED]),
+    40: ("OrdType", [*ORD_TYPES, PEGGED]),
     59: ("TimeInForce", [code for code in TIMES_IN_FORCE if code]),
     121: ("ForexReq", ["N"]),
     423: ("PriceType", ["2"]),
@@ -103,6 +106,16 @@ def check_account(message: Message, settings: SessionSettings) -> None:
 def account_of(settings: SessionSettings) -> str:
     """Account (1), as the client of a session knows it."""
     return settings.account_name or str(settings.account)
+
+
+def id_in(message: Message, tag: int, name: str) -> int:
+    """The id of the exchange in the field ``name``; 0 if it has none."""
+    text = message.get(tag)
+    if text in ("", NO_ORDER):
+        return 0
+    if not (text.isascii() and text.isdigit() and len(text) < 20):
+        raise ValueError(f"{name}({tag}) {text[:40]} is not an id of this exchange, which are numbers")
+    return int(text)
 
 
 def plain_request(message: Message) -> Message:
@@ -182,17 +195,17 @@ def _order(message: Message) -> _Fields:
         "price": values.get(44, ""),
         "time_in_force": time_in_force,
     }
-    if values[40] == PEGGED or values.get(18, _POST_ONLY) != _POST_ONLY or 211 in values:
+    if values[40] == PEGGED or values.get(18, POST_ONLY) != POST_ONLY or 211 in values:
         order |= _pegged(message)
     else:
-        order["ord_type"] = _ORD_TYPES[values[40]]
+        order["ord_type"] = ORD_TYPES[values[40]]
         for tag, name in ((44, "Price"), (99, "StopPx")):
             if tag not in values and values[40] in _NEEDED_BY[tag]:
                 raise ValueError(f"OrdType(40) {values[40]} needs a {name}({tag})")
     if 99 in values:
         order["stop_price"] = values[99]
     if 18 in values:
-        order["post_only"] = _POST_ONLY in values[18]
+        order["post_only"] = POST_ONLY in values[18]
     if 110 in values:
         order["min_quantity"] = values[110]
     if 111 in values:
@@ -207,7 +220,7 @@ def _order(message: Message) -> _Fields:
 
 def peg_of(message: Message) -> str:
     """ExecInst (18) without post-only."""
-    return message.get(18).replace(_POST_ONLY, "").strip()
+    return message.get(18).replace(POST_ONLY, "").strip()
 
 
 def _pegged(message: Message) -> _Fields:
@@ -249,7 +262,7 @@ def _replacement(message: Message) -> _Fields:
         # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
         "price": "" if values.get(835) == FIXED else values.get(44, ""),
         "quantity": _quantity(message),
-        "post_only": _POST_ONLY in values.get(18, ""),
+        "post_only": POST_ONLY in values.get(18, ""),
     }
 
 

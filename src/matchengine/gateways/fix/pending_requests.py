@@ -15,7 +15,8 @@ from typing import Final
 import msgspec
 
 from matchengine.gateways.fix.codec import Message
-from matchengine.gateways.fix.order_terms import FixTerms
+from matchengine.gateways.fix.order_terms import FixTerms, terms_of
+from matchengine.gateways.fix.orders import plain_request
 from matchengine.v1 import exchange_pb2 as pb
 
 #: By the type of a request: the ExecType of its first report, and the tag of the name that the order has there.
@@ -25,13 +26,19 @@ _MOST_PENDING: Final = 10_000
 
 
 class FixRequest(msgspec.Struct, eq=False, gc=False):
-    """A message with its ``command``, or with the ``reason`` against it.  ``terms`` are those of its order."""
+    """A message with its ``command``, or with the ``reason`` against it."""
 
     message: Message
-    terms: FixTerms = {}
     command: pb.Command | None = None
     reason: str = ""
     is_held: bool = True
+    #: Those of the order that it changes, once it is known to fit them.
+    order_terms: FixTerms | None = None
+
+    @property
+    def terms(self) -> FixTerms:
+        """Those of its order if they are known, or else those that it names."""
+        return self.order_terms or terms_of(plain_request(self.message))
 
     @property
     def first_report(self) -> tuple[str, str]:

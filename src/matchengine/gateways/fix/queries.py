@@ -1,28 +1,29 @@
 """Answers the questions of a client about instruments and prices, and about its orders, trades and positions.
 
 Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MOST_ANSWERS
-answers, because they are sent together and a client may leave only so much unread.  For the same reason, a client that
-is behind gets a refusal.  To wait for it would hold up its orders.
+answers at once, because a client may leave only so much unread.  For the same reason, a client that is behind gets a
+refusal.  To wait for it would hold up its orders, so any further trades follow beside those, as the client reads.
 """
 
 from __future__ import annotations
 
+import asyncio
 import time
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from typing import Final
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.fix import reports
+from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
-from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, business_reject
 from matchengine.gateways.fix.orders import SIDES, account_of, check_account, check_values, plain_number
-from matchengine.gateways.fix.report_feed import reports_up_to
-from matchengine.gateways.fix.reports import Body, OutgoingMessage, new_id
+from matchengine.gateways.fix.reports import Body, OutgoingMessage, flag, new_id
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
-from matchengine.gateways.fix.tracked_orders import average_price, name_of
+from matchengine.gateways.fix.trade_capture import TradeCapture
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 
@@ -30,8 +31,6 @@ _QUOTE: Final = "S"
 _SECURITY_LIST: Final = "y"
 _POSITIONS_ACK: Final = "AO"
 _POSITION_REPORT: Final = "AP"
-_TRADES_ACK: Final = "AQ"
-_TRADE_REPORT: Final = "AE"
 
 _MOST_ANSWERS: Final = 5_000
 #: Instruments in one message.
@@ -52,8 +51,12 @@ _OFFERED: Final = {
     585: ("MassStatusReqType", ["1", "7"]),
     724: ("PosReqType", ["0"]),
 }
-#: Fields by which a TradeCaptureReportRequest cannot choose trades.
-_NO_CRITERIA: Final = {17: "ExecID", 571: "TradeReportID", 580: "NoDates", 880: "TrdMatchID"}
+#: Requests for trades whose reports have not all been sent.
+_MOST_CAPTURES: Final = 8
+#: An average price seldom ends by itself.  It has so many decimals, or two more than the prices.
+_AVERAGE_DECIMALS: Final = 10
+#: Digits of a price times a quantity; Decimal would round to 28.
+_DIGITS: Final = 100
 
 
 class Queries:
@@ -64,6 +67,26 @@ class Queries:
         self._executor = executor
         self._settings = settings
         self._account = account_of(settings)
+        self._captures: asyncio.Queue[tuple[Message, AsyncGenerator[list[OutgoingMessage]]]] = asyncio.Queue()
+
+    async def send_trades(self, link: ClientLink, send: Callable[[OutgoingMessage], None]) -> None:
+        """Send the rest of long answers as fast as the client reads, for as long as it is here."""
+        request = None
+        try:
+            while True:
+                request, rest = await self._captures.get()
+                async with aclosing(rest):
+                    async for answers in rest:
+                        for answer in answers:
+                            send(answer)
+                        # The answers are written at the end of this turn of the event loop.
+                        await asyncio.sleep(0)
+                        await link.until_read()
+                request = None
+        finally:
+            waiting = [self._captures.get_nowait()[0] for _ in range(self._captures.qsize())]
+            for each in filter(None, (request, *waiting)):
+                send(reports.refusal(each, "the connection has ended before the last trade was sent; ask again"))
 
     async def answer(self, request: Message, *, is_behind: bool) -> list[OutgoingMessage]:
         """The answers to a checked message of a type in :data:`matchengine.gateways.fix.messages.QUERIES`."""
@@ -95,7 +118,7 @@ class Queries:
         for first in range(0, len(found), _FRAGMENT):
             some = found[first : first + _FRAGMENT]
             body: Body = [name, (322, new_id()), (560, _VALID), (393, len(found))]
-            body += [(893, _flag(some[-1] is found[-1])), (146, len(some))]
+            body += [(893, flag(some[-1] is found[-1])), (146, len(some))]
             for each in some:
                 # FIX 4.4 has no field for the tick size.
                 body += [(55, each.symbol), (561, each.lot_size), (58, f"tick size {each.tick_size}")]
@@ -110,33 +133,30 @@ class Queries:
                 if len(found) > _MOST_ANSWERS:
                     text = f"more than {_MOST_ANSWERS} orders are open; name a Symbol(55) and a Side(54)"
                     return _refusal(request, text)
-        name = (584, request.get(584))
-        if not found:
+        name, statuses = (584, request.get(584)), await self._executor.statuses(found)
+        if not statuses:
             answer = reports.no_order(request, self._account)
             answer.body.extend([name, (911, 0), (912, "Y")])
             return [answer]
-        statuses = await self._executor.statuses(found)
         for status in statuses:
-            status.body.extend([name, (911, len(found)), (912, _flag(status is statuses[-1]))])
+            status.body.extend([name, (911, len(statuses)), (912, flag(status is statuses[-1]))])
         return statuses
 
     async def _trades(self, request: Message) -> list[OutgoingMessage]:
-        """The trades among the latest reports of the account."""
-        for tag, criterion in _NO_CRITERIA.items():
-            if request.get(tag):
-                return _refusal(request, f"trades cannot be chosen by {criterion}({tag}); leave the field out")
-        first, trades = await reports_up_to(self._reader, await self._reader.last_report(), _MOST_ANSWERS)
-        found = [report for report in trades if _is_meant(request, report)]
-        name = (568, request.get(568))
-        # TradeRequestStatus: reports follow, or this is all.
-        body: Body = [name, (569, request.get(569)), (748, len(found)), (749, _VALID), (750, 0 if found else 1)]
-        if first > 1:
-            body.append((58, f"the trades before report {first} of the account are left out"))
-        answers = [OutgoingMessage(_TRADES_ACK, body)]
-        for report in found:
-            head: Body = [name, (748, len(found)), (912, _flag(report is found[-1]))]
-            answers.append(OutgoingMessage(_TRADE_REPORT, [*head, *_trade(report), (1, self._account)]))
-        return answers
+        """The first answers; :meth:`send_trades` sends the others."""
+        if self._captures.qsize() >= _MOST_CAPTURES:
+            return _refusal(request, f"{_MOST_CAPTURES} requests for trades wait for their answers; ask again")
+        try:
+            capture = TradeCapture(request, self._reader, self._account)
+            answers = capture.answers()
+            first = await anext(answers)
+        except (ValueError, RefusedError) as error:
+            return _refusal(request, str(error))
+        if capture.is_done:
+            await answers.aclose()
+        else:
+            self._captures.put_nowait((request, answers))
+        return first
 
     async def _positions(self, request: Message) -> list[OutgoingMessage]:
         booked = (await self._reader.account_status()).positions
@@ -168,26 +188,23 @@ class Queries:
             body.append((size_tag, found.filled_quantity))
             if Decimal(found.filled_quantity):
                 has_price = True
-                body.append((price_tag, average_price(Decimal(found.amount), found.filled_quantity)))
+                body.append((price_tag, _average_price(found.amount, found.filled_quantity)))
         # FIX has no Quote without a price.
         return (
             [OutgoingMessage(_QUOTE, body)] if has_price else _refusal(request, "the book has no order to trade with")
         )
 
 
-def _is_meant(request: Message, order: pb.OrderResponse | pb.Report) -> bool:
-    """Whether an order has the instrument, the side and the ids that a request names, as far as it does."""
-    values = {55: order.symbol, 37: str(order.order_id), 11: name_of(order)}
-    has_side = SIDES.get(request.get(54), order.side) == order.side
-    return has_side and all(request.get(tag) in ("", value) for tag, value in values.items())
+def _is_meant(request: Message, order: pb.OrderResponse) -> bool:
+    """Whether an order has the instrument and the side that a request names, as far as it does."""
+    return request.get(55) in ("", order.symbol) and SIDES.get(request.get(54), order.side) == order.side
 
 
-def _trade(report: pb.Report) -> Body:
-    """The fields of a TradeCaptureReport, with the ids that the ExecutionReport of the trade has."""
-    name, when = reports.exec_id(report, report.sequence), format_time(report.exchange_time)
-    body: Body = [(571, name), (150, report.exec_type), (17, name), (527, report.trade_id), (570, "Y")]
-    body += [(55, report.symbol), (32, report.last_qty), (31, report.last_px), (75, when[:8]), (60, when)]
-    return [*body, (552, 1), (54, report.side), (37, report.order_id), (11, name_of(report))]
+def _average_price(notional: str, quantity: str) -> str:
+    """The price at which a quantity above 0 is worth ``notional``, which has the decimals of both."""
+    decimals = max(_AVERAGE_DECIMALS, len(notional.partition(".")[2]) - len(quantity.partition(".")[2]) + 2)
+    with localcontext(prec=_DIGITS):
+        return f"{round(Decimal(notional) / Decimal(quantity), decimals).normalize():f}"
 
 
 def _position(position: pb.Position) -> Body:
@@ -198,8 +215,4 @@ def _position(position: pb.Position) -> Body:
 
 
 def _refusal(request: Message, text: str) -> list[OutgoingMessage]:
-    return [OutgoingMessage(BUSINESS_REJECT, business_reject(request, 0, text))]
-
-
-def _flag(is_set: bool) -> str:
-    return "Y" if is_set else "N"
+    return [reports.refusal(request, text)]

@@ -1,4 +1,7 @@
-"""The fields of the FIX messages about orders: ExecutionReport, OrderCancelReject and OrderMassCancelReport."""
+"""The fields of the FIX messages about orders: ExecutionReport, OrderCancelReject and OrderMassCancelReport.
+
+Rules of this file.  What a message says about an order comes from one full report, so every gateway says the same.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +11,12 @@ from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.fix.codec import Message, pack
-from matchengine.gateways.fix.order_terms import NO_ORDER
-from matchengine.gateways.fix.orders import FIXED, PEGS
+from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, business_reject
+from matchengine.gateways.fix.order_terms import TIME_IN_FORCE_CODES, reported_terms
+from matchengine.gateways.fix.orders import NO_ORDER
 from matchengine.gateways.fix.times import format_time
-from matchengine.gateways.fix.tracked_orders import REJECTED, TRIGGERED, TrackedOrder
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.typed_records import AnyReport
 
 Body: TypeAlias = list[tuple[int, str | int]]
@@ -19,15 +24,26 @@ Body: TypeAlias = list[tuple[int, str | int]]
 EXECUTION_REPORT: Final = "8"
 _CANCEL_REJECT: Final = "9"
 _MASS_CANCEL_REPORT: Final = "r"
+_NEWS: Final = "B"
 
 #: exec_type of a report that is not about one order.
 MASS_CANCELED: Final = "r"
 #: ExecType (150).
+NEW: Final = "0"
 _RESTATED: Final = "D"
 _TRADE: Final = "F"
 _STATUS: Final = "I"
+#: The exchange's code for a stop order that becomes active, which FIX 4.4 does not have.
+_TRIGGERED: Final = "L"
+#: ExecType, and OrdStatus (39).  An order that does not exist counts as rejected.
+_REJECTED: Final = "8"
+_LIMIT: Final = pb.ORD_TYPE_LIMIT
 #: ExecRestatementReason (378) of restated and of triggered orders: market option, other.
-_RESTATEMENTS: Final = {_RESTATED: 8, TRIGGERED: 99}
+_RESTATEMENTS: Final = {_RESTATED: 8, _TRIGGERED: 99}
+#: LastLiquidityInd (851), packed.  FIX 4.4 has no value for an auction.
+_LIQUIDITIES: Final[dict[int, str]] = {pb.LIQUIDITY_MAKER: "851=1\x01", pb.LIQUIDITY_TAKER: "851=2\x01"}
+#: CommType (13): an amount, not a rate.
+ABSOLUTE: Final = "3"
 
 #: Reasons of the exchange.
 DUPLICATE: Final = "DUPLICATE_CL_ORD_ID"
@@ -40,6 +56,8 @@ _TOO_LATE: Final = 0
 _OTHER: Final = 99
 #: MassCancelRejectReason (532); any other is 0, "not supported".  Clients reject 99, as the field is one character.
 _MASS_CANCEL_REASONS: Final = {"UNKNOWN_INSTRUMENT": 1, "INSTRUMENT_DELISTED": 1}
+#: OrderID, LeavesQty, CumQty and AvgPx where there is no order.
+_NOTHING: Final[Body] = [(37, NO_ORDER), (151, 0), (14, 0), (6, 0)]
 
 
 class OutgoingMessage(NamedTuple):
@@ -49,23 +67,26 @@ class OutgoingMessage(NamedTuple):
     body: Body
 
 
-def execution_report(report: AnyReport, position: int, order: TrackedOrder, names: str, account: str) -> str:
-    """The packed fields for the report at a position of the account's feed, after which ``order`` is as it is.
+def execution_report(report: AnyReport, names: str, account: str) -> str:
+    """The packed fields for a report of the account's feed.
 
     ``names`` is the value of ClOrdID and, if there is one, the field OrigClOrdID.
     """
     # Written as one text, because the gateway makes more of these than of everything else together.
     kind, more = report.exec_type, ""
     if kind == _TRADE:
-        more = f"32={report.last_qty}\x0131={report.last_px}\x01527={report.trade_id}\x01{_liquidity(report, order)}"
+        liquidity = _LIQUIDITIES.get(report.liquidity, "")
+        more = f"32={report.last_qty}\x0131={report.last_px}\x01527={report.trade_id}\x01{liquidity}"
+        if report.fee:
+            more += f"12={report.fee}\x0113={ABSOLUTE}\x01"
     elif kind in _RESTATEMENTS:
         kind, more = _RESTATED, f"378={_RESTATEMENTS[kind]}\x01"
     if report.reason:
         more += f"58={report.reason}\x01"
     return (
-        f"17={exec_id(report, position)}\x01150={kind}\x0139={order.status}\x0111={names}\x011={account}\x01"
-        f"{pack(_terms(order))}{more}"
-        f"151={order.leaves}\x0114={order.traded}\x016={order.average}\x0160={_time(report.exchange_time)}\x01"
+        f"17={exec_id(report)}\x01150={kind}\x0139={report.ord_status}\x0111={names}\x011={account}\x01"
+        f"{_packed_terms(report)}{more}151={report.leaves_qty}\x0114={report.cum_qty}\x016={report.avg_px or 0}\x01"
+        f"60={_time(report.exchange_time)}\x01"
     )
 
 
@@ -73,29 +94,23 @@ def execution_report(report: AnyReport, position: int, order: TrackedOrder, name
 _time = lru_cache(maxsize=64)(format_time)
 
 
-def _terms(order: TrackedOrder) -> Body:
-    """Ids, quantity, price and the other terms, as far as they are known."""
-    # Among the terms, Price is the limit of a peg that stays.
-    return [field for field in (order.terms | {38: order.quantity, 44: order.price}).items() if field[1]]
+def _packed_terms(order: AnyReport) -> str:
+    """:func:`reported_terms`, packed; in a fifth of its time for a limit order without attributes."""
+    has_attributes = order.post_only or order.peg or order.expire_time or order.display_quantity or order.min_quantity
+    if has_attributes or order.ord_type != _LIMIT:
+        return pack(reported_terms(order).items())
+    return (
+        f"37={order.order_id}\x0155={order.symbol}\x0154={order.side}\x0140=2\x01"
+        f"59={TIME_IN_FORCE_CODES[order.time_in_force]}\x0138={order.order_qty}\x0144={order.price}\x01"
+    )
 
 
-def _liquidity(trade: AnyReport, order: TrackedOrder) -> str:
-    """LastLiquidityInd (851): an order takes in the command by which it comes to the book, and is taken later."""
-    # FIX 4.4 has no value for an auction, which is the only reason that a trade can have.
-    if trade.reason:
-        return ""
-    if order.entry == (trade.index, trade.command):
-        return "851=2\x01"
-    # An order that follows the book may take whenever that moves.
-    return "" if order.terms.get(18) in PEGS and order.terms.get(835) != FIXED else "851=1\x01"
-
-
-def exec_id(report: AnyReport, position: int) -> str:
+def exec_id(report: AnyReport) -> str:
     """ExecID (17): the same from every gateway, and never given twice.
 
-    A cluster that was restored from a backup gives positions a second time, but at another time.
+    A cluster that was restored from a backup gives sequences a second time, but at another time.
     """
-    return f"{report.account}-{position}-{report.exchange_time}"
+    return f"{report.account}-{report.sequence}-{report.exchange_time}"
 
 
 def new_id() -> str:
@@ -103,40 +118,47 @@ def new_id() -> str:
     return uuid.uuid4().hex
 
 
-def _answer(head: Body, order: TrackedOrder, account: str, more: Body) -> OutgoingMessage:
+def _state(order: AnyReport) -> Body:
+    """The fields of an ExecutionReport that is not in the feed, about an order."""
+    quantities: Body = [(151, order.leaves_qty), (14, order.cum_qty), (6, order.avg_px or 0)]
+    return [*reported_terms(order).items(), *quantities]
+
+
+def _as_sent(message: Message) -> Body:
+    """The same about an order that the exchange does not have, as a request describes it."""
+    terms = [(tag, message.get(tag)) for tag in (55, 54, 40, 99, 38, 44) if message.get(tag)]
+    return [*_NOTHING, *terms]
+
+
+def _answer(exec_type: str, order: AnyReport | None, account: str, body: Body) -> OutgoingMessage:
     """An ExecutionReport that is not in the feed."""
-    state: Body = [(151, order.leaves), (14, order.traded), (6, order.average), (60, _now())]
-    return OutgoingMessage(EXECUTION_REPORT, [*head, (1, account), *_terms(order), *more, *state])
+    head: Body = [(17, 0 if exec_type == _STATUS else new_id()), (150, exec_type)]
+    head += [(39, _REJECTED if order is None else order.ord_status), (1, account)]
+    return OutgoingMessage(EXECUTION_REPORT, [*head, *body, (60, _now())])
 
 
 def _now() -> str:
     return format_time(time.time_ns())
 
 
-def _as_sent(message: Message) -> TrackedOrder:
-    """An order that the exchange does not have, as a request describes it."""
-    terms = {37: NO_ORDER, **{tag: message.get(tag) for tag in (55, 54, 40, 99)}}
-    return TrackedOrder(0, message.get(11), terms, price=message.get(44), quantity=message.get(38))
-
-
-def rejected_order(message: Message, namesake: TrackedOrder | None, reason: str, account: str) -> OutgoingMessage:
+def rejected_order(message: Message, namesake: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
     """The rejection of a new order.
 
     OrdStatus and quantities belong to a ClOrdID, so they are those of a ``namesake`` (FIX, order state change F.1.b).
     """
-    order = namesake or _as_sent(message)
-    head: Body = [(17, new_id()), (150, REJECTED), (39, order.status), (11, message.get(11))]
-    return _answer(head, order, account, [(103, _ORDER_REASONS.get(reason, _OTHER)), (58, reason)])
+    state = _as_sent(message) if namesake is None else _state(namesake)
+    why: Body = [(103, _ORDER_REASONS.get(reason, _OTHER)), (58, reason)]
+    return _answer(_REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
 
 
-def rejected_change(message: Message, order: TrackedOrder | None, reason: str, account: str) -> OutgoingMessage:
+def rejected_change(message: Message, order: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
     """The OrderCancelReject for a cancel or replace request; ``order`` is the one that it meant, as it is now."""
     code = _CANCEL_REASONS.get(reason, _OTHER)
     if reason == UNKNOWN_ORDER and order is not None:
-        code = _OTHER if order.is_open else _TOO_LATE
-        if order.is_open and order.name != message.get(41):
-            reason = f"OrigClOrdID(41) {message.get(41)} was replaced; the order is open as {order.name}"
-    body: Body = [(37, order.order_id if order else NO_ORDER), (39, order.status if order else REJECTED)]
+        code = _OTHER if is_open(order) else _TOO_LATE
+        if is_open(order) and client_id(order) != message.get(41):
+            reason = f"OrigClOrdID(41) {message.get(41)} was replaced; the order is open as {client_id(order)}"
+    body: Body = [(37, order.order_id if order else NO_ORDER), (39, order.ord_status if order else _REJECTED)]
     body += [(11, message.get(11)), (41, message.get(41)), (1, account), (434, 1 if message.type == "F" else 2)]
     return OutgoingMessage(_CANCEL_REJECT, [*body, (102, code), (58, reason), (60, _now())])
 
@@ -156,28 +178,44 @@ def mass_canceled(message: Message, count: int | None, reason: str = "") -> Outg
     return OutgoingMessage(_MASS_CANCEL_REPORT, body)
 
 
-def order_status(order: TrackedOrder, account: str, request: Message | None = None) -> OutgoingMessage:
-    """The state of an order, without a new event; an answer if there is a ``request``."""
-    return _answer(_status_head(order, request), order, account, [])
+def order_status(order: AnyReport, account: str, request: Message | None = None, stop_px: str = "") -> OutgoingMessage:
+    """The state of an order, without a new event; an answer if there is a ``request``.
+
+    ``stop_px`` is where a trailing stop stands, which moves without a report.
+    """
+    names: Body = [] if request is None else _names_in(request)
+    if request is None or not request.get(11):
+        names.insert(0, (11, client_id(order)))
+    moving: Body = [(99, stop_px)] if stop_px and order.trail else []
+    return _answer(_STATUS, order, account, [*names, *_state(order), *moving])
 
 
-def unknown_order(request: Message, reason: str, account: str) -> OutgoingMessage:
-    """The answer about an order that the exchange does not have; it has rejected it if there is a ``reason``."""
-    order = _as_sent(request)
-    code = _ORDER_REASONS.get(reason, _OTHER) if reason else _UNKNOWN_STATUS
-    why: Body = [(103, code), (58, reason or "the exchange does not know this order")]
-    return _answer(_status_head(order, request), order, account, why)
+def unknown_order(request: Message, account: str) -> OutgoingMessage:
+    """The answer about an order that the exchange has never accepted."""
+    why: Body = [(103, _UNKNOWN_STATUS), (58, "the exchange has accepted no such order")]
+    return _answer(_STATUS, None, account, [*_names_in(request), *_as_sent(request), *why])
 
 
 def no_order(request: Message, account: str) -> OutgoingMessage:
     """The ExecutionReport which says that no order is open.  Without a side in the request, it has "undisclosed"."""
-    order = TrackedOrder(0, "", {37: NO_ORDER, 55: request.get(55) or "[N/A]", 54: request.get(54) or "7"})
-    return _answer([(17, 0), (150, _STATUS), (39, order.status)], order, account, [])
+    return _answer(_STATUS, None, account, [*_NOTHING, (55, request.get(55) or "[N/A]"), (54, request.get(54) or "7")])
 
 
-def _status_head(order: TrackedOrder, request: Message | None) -> Body:
-    head: Body = [(17, 0), (150, _STATUS), (39, order.status)]
-    if request is None:
-        return [*head, (11, order.name)]
+def _names_in(request: Message) -> Body:
     # A request to change an order has an id of its own.
-    return head + [(tag, request.get(tag)) for tag in (11, 41, 790) if request.get(tag)]
+    return [(tag, request.get(tag)) for tag in (11, 41, 790) if request.get(tag)]
+
+
+def flag(is_set: bool) -> str:
+    """A value of FIX's type Boolean."""
+    return "Y" if is_set else "N"
+
+
+def news(headline: str, text: str) -> OutgoingMessage:
+    """What a person has to read, and no request has asked for."""
+    return OutgoingMessage(_NEWS, [(148, headline), (61, 1), (33, 1), (58, text)])
+
+
+def refusal(request: Message, text: str) -> OutgoingMessage:
+    """The BusinessMessageReject for a request that has no other answer."""
+    return OutgoingMessage(BUSINESS_REJECT, business_reject(request, 0, text))

@@ -35,6 +35,17 @@ class SessionLog:
         """Raise RefusedError, in :meth:`run`, if the exchange cannot keep such sessions yet."""
         await self.store(pb.GatewaySession(name="level", began=int(has_schedules)))
 
+    async def can_name_cluster(self) -> bool:
+        """Whether the exchange keeps the ``cluster`` of a session at its present feature level."""
+        probe = pb.GatewaySession(name="level", cluster=1)
+        try:
+            await self._exchange.change_gateway_sessions(
+                [pb.GatewaySessionChange(action=pb.SESSION_ACTION_STORE, session=probe)]
+            )
+        except RefusedError:
+            return False
+        return True
+
     async def read(self, name: str) -> pb.GatewaySession:
         """A session as it is, whichever gateway has it."""
         # Without an epoch this changes nothing.

@@ -175,6 +175,7 @@ class FixTrader:
             answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
             reported=read.reported,
             began=self._stored.began,
+            cluster=self._stored.cluster,
         )
 
     async def keep(self) -> None:
@@ -209,14 +210,18 @@ class FixTrader:
         """As :meth:`follow`, from the last report on of which the client has said that it has read it.
 
         After a Logon, a client reads nothing before it has asked for what it has missed.  By then, the first reports of
-        very many are not kept any more.
+        very many are only in the journal.
         """
         await self._feed.go_back(self._read.reported)
         await self.follow(link)
 
-    async def recall(self) -> None:
-        """See :meth:`ReportFeed.recall`."""
-        await self._feed.recall()
+    async def read_orders(self) -> None:
+        """See :meth:`ReportFeed.read_orders`."""
+        await self._feed.read_orders()
+
+    async def send_trades(self, link: ClientLink) -> None:
+        """See :meth:`Queries.send_trades`."""
+        await self._queries.send_trades(link, self._feed.send)
 
     async def renew(self) -> None:
         """Put off the end of the account's orders, until cancelled; it comes soon after that."""

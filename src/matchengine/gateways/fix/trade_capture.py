@@ -1,0 +1,135 @@
+"""The answers to a TradeCaptureReportRequest, from the journal and a page at a time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+from matchengine.errors import GapError
+from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.orders import SIDES, id_in
+from matchengine.gateways.fix.reports import ABSOLUTE, Body, OutgoingMessage, exec_id, flag, refusal
+from matchengine.gateways.fix.times import format_time, parse_date, parse_time
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import ReportArguments
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_tracker import client_id
+
+_ACK: Final = "AQ"
+_REPORT: Final = "AE"
+#: Fills that are read and sent together.
+_PAGE: Final = 500
+#: TradeRequestResult (749) and TradeRequestStatus (750): reports follow, there are none, or the request is rejected.
+_ACCEPTED: Final[Body] = [(749, 0), (750, 0)]
+_COMPLETED: Final[Body] = [(749, 0), (750, 1)]
+_REJECTED: Final[Body] = [(749, 99), (750, 2)]
+_MS_NS: Final = 1_000_000
+_DAY_NS: Final = 86_400_000 * _MS_NS
+#: The fields that have the ExecID of a fill.
+_EXEC_IDS: Final = {17: "ExecID", 571: "TradeReportID"}
+_EXEC_ID: Final = re.compile("[0-9]+-[0-9]+-([0-9]{1,19})")
+
+
+class TradeCapture:
+    """The fills of the reader's account that ``request`` asks for; its client knows the account as ``account``.
+
+    ValueError, with a text for the client, if the request is not valid.
+    """
+
+    def __init__(self, request: Message, reader: ExchangeReader, account: str) -> None:
+        self.request = request
+        self._reader = reader
+        self._account = account
+        self._trade_id = id_in(request, 880, "TrdMatchID") or id_in(request, 527, "SecondaryExecID")
+        self._query = ReportArguments(
+            symbol=request.get(55),
+            order_id=id_in(request, 37, "OrderID"),
+            cl_ord_id=request.get(11),
+            first_trade_id=self._trade_id,
+            executions=True,
+            limit=_PAGE,
+        )
+        self._query["since"], self._query["until"] = _period(request)
+        #: Whether the last answer has been made.
+        self.is_done = False
+
+    async def answers(self) -> AsyncGenerator[list[OutgoingMessage]]:
+        """The acknowledgement and the reports, in parts of which each is read when it is needed."""
+        is_acknowledged = False
+        #: The last fill waits, because its report says whether another one follows.
+        fills: list[pb.Report] = []
+        try:
+            async with aclosing(self._reader.pages(self._reader.past_reports, **self._query)) as pages:
+                async for page in pages:
+                    fills += filter(self._is_meant, page.reports)
+                    is_past_trade = self._trade_id and page.reports and page.reports[-1].trade_id > self._trade_id
+                    self.is_done = bool(is_past_trade) or not page.more
+                    answers = [] if is_acknowledged else [self._acknowledgement(len(fills), page.complete_since)]
+                    is_acknowledged = True
+                    answers += map(self._report, fills[:-1])
+                    fills = fills[-1:]
+                    if self.is_done:
+                        yield answers + [self._report(fill, is_last=True) for fill in fills]
+                        return
+                    yield answers
+        except GapError as error:
+            self.is_done = True
+            yield [refusal(self.request, str(error)) if is_acknowledged else self._ack([*_REJECTED, (58, str(error))])]
+
+    def _is_meant(self, fill: pb.Report) -> bool:
+        """Whether a fill has what the journal cannot choose by."""
+        request = self.request
+        has_side = SIDES.get(request.get(54), fill.side) == fill.side
+        has_ids = all(request.get(tag) == exec_id(fill) for tag in _EXEC_IDS if request.get(tag))
+        return has_side and has_ids and self._trade_id in (0, fill.trade_id)
+
+    def _acknowledgement(self, count: int, complete_since: int) -> OutgoingMessage:
+        """The answer before the first page, which has ``count`` fills."""
+        body: Body = [(748, count)] if self.is_done else []
+        body += _COMPLETED if self.is_done and not count else _ACCEPTED
+        if complete_since:
+            body.append((58, str(no_longer_kept("earlier trades", complete_since))))
+        return self._ack(body)
+
+    def _ack(self, body: Body) -> OutgoingMessage:
+        return OutgoingMessage(_ACK, [(568, self.request.get(568)), (569, self.request.get(569)), *body])
+
+    def _report(self, fill: pb.Report, *, is_last: bool = False) -> OutgoingMessage:
+        """A TradeCaptureReport, with the ids that the ExecutionReport of the fill has."""
+        name, when = exec_id(fill), format_time(fill.exchange_time)
+        body: Body = [(568, self.request.get(568)), (912, flag(is_last)), (571, name), (150, fill.exec_type)]
+        body += [(17, name), (527, fill.trade_id), (880, fill.trade_id), (570, "Y"), (55, fill.symbol)]
+        body += [(32, fill.last_qty), (31, fill.last_px), (75, when[:8]), (60, when)]
+        body += [(552, 1), (54, fill.side), (37, fill.order_id), (11, client_id(fill)), (1, self._account)]
+        return OutgoingMessage(_REPORT, [*body, (12, fill.fee), (13, ABSOLUTE)] if fill.fee else body)
+
+
+def _period(request: Message) -> tuple[int | None, int | None]:
+    """From which time on the request asks for fills, and before which."""
+    for tag, name in _EXEC_IDS.items():
+        if text := request.get(tag):
+            if not (found := _EXEC_ID.fullmatch(text)):
+                raise ValueError(f"{name}({tag}) {text[:64]} is not that of a fill, such as 1-17-1798113600123456789")
+            return int(found[1]), int(found[1]) + 1
+    dates: list[dict[int, str]] = []
+    for tag, value in request.fields:
+        if tag == 75 or (tag == 60 and (not dates or 60 in dates[-1])):
+            dates.append({})
+        if tag in (75, 60):
+            dates[-1][tag] = value
+    if len(dates) > 2 or len(dates) != int(request.get(580) or 0):
+        raise ValueError("NoDates(580) is 1 or 2, with a TradeDate(75) or a TransactTime(60) in each entry")
+    if not dates:
+        return None, None
+    first, last = dates[0], dates[-1]
+    since = parse_time(first[60]) if 60 in first else parse_date(first[75]) - _DAY_NS
+    if len(dates) == 1 and 60 in first:
+        return since, None
+    # Reports have whole milliseconds, and the last one is included.
+    until = parse_time(last[60]) + _MS_NS if 60 in last else parse_date(last[75])
+    if until <= since:
+        raise ValueError("the second entry of NoDates(580) is before the first")
+    return since, until
