@@ -44,6 +44,20 @@ def test_a_newer_source_of_the_fast_path_is_noticed(checkout, name):
     assert kernel_build.is_stale()
 
 
+@pytest.mark.parametrize("name", ["loops.pyx", "table.pxd"])
+def test_a_newer_source_of_a_module_outside_the_kernel_is_noticed_if_that_is_compiled(checkout, name):
+    (directory := checkout / "src" / "journal").mkdir(parents=True)
+    for each in ("loops.pyx", "table.pxd"):
+        (directory / each).touch()
+        os.utime(directory / each, (300, 300))
+    assert not kernel_build.is_stale()
+    (directory / "loops.abi3.so").touch()
+    os.utime(directory / "loops.abi3.so", (400, 400))
+    assert not kernel_build.is_stale()
+    (directory / name).touch()
+    assert kernel_build.is_stale()
+
+
 def test_one_old_module_among_new_ones_is_noticed(checkout):
     (checkout / "orders.so").touch()
     assert not kernel_build.is_stale()

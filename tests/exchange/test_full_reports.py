@@ -76,7 +76,7 @@ class Model:
     def __init__(self, engine, seen):
         self.engine, self.seen = engine, seen
         self.sequences, self.notionals = Counter(), Counter()
-        self.facts, self.quantities, self.last = {}, {}, {}
+        self.facts, self.quantities, self.last, self.times = {}, {}, {}, {}
 
     def execute(self, packed, time, index, fulls, moved):
         engine = self.engine
@@ -133,6 +133,8 @@ class Model:
             self.quantities[order] = full.leaves_qty + full.cum_qty
         assert full.order_qty == self.quantities[order] > 0
         self.last[order] = full
+        if not is_rejection:
+            self.times[order] = full.exchange_time
 
     def _enter(self, full, packed):
         if self.engine.level > 1:
@@ -163,6 +165,7 @@ class Model:
         """Only the books know the open orders."""
         self.facts.clear()
         self.last.clear()
+        self.times.clear()
         for order in self.open_orders():
             self.seen["seeded"] += 1
             self.notionals[order.order_id] = None if order.cum_qty else 0
@@ -182,6 +185,7 @@ class Model:
                 assert status.self_trade == order.self_trade
             if last := self.last.get(order.order_id):
                 assert all(getattr(status, name) == getattr(last, name) for name in (*FACTS, "flags"))
+                assert status.exchange_time == self.times.get(order.order_id, 0)
 
 
 def recorded(engine, packed, time, index):

@@ -171,7 +171,7 @@ SEEDED = [
 def check_seeded(engine):
     told = [engine.order_status(order) for order in engine.open_orders(1)]
     assert [(o.order_qty, o.ord_type, o.time_in_force, o.flags, o.attributes) for o in told] == SEEDED
-    assert {each.entry_time for each in told} == {0}
+    assert {(each.entry_time, each.exchange_time) for each in told} == {(0, 0)}
     fills = [each for each in fulls(engine, new(9, BUY, 4, 101, account=2)) if each.last_qty and each.account == 1]
     assert [(each.cl_ord_id, each.cum_notional) for each in fills] == [(1, None), (2, 101)]
 
@@ -206,7 +206,7 @@ def test_a_frozen_snapshot_does_not_move(engine):
     assert b"".join(frozen) == expected
 
 
-FIRST, SECOND = (RecordedOrder(number, 5, 5, OrdType.LIMIT, TimeInForce.GTC).pack() for number in (1, 2))
+FIRST, SECOND = (RecordedOrder(number, 5, 5, 5, OrdType.LIMIT, TimeInForce.GTC).pack() for number in (1, 2))
 
 
 def block(records):
@@ -225,7 +225,7 @@ def block(records):
         block(FIRST + b"\xff" * 8 + SECOND[8:]) + block(b""),
         block(FIRST + SECOND[:-1]) + block(b""),
         block(FIRST + SECOND[:-1] + b"\x80") + block(b""),
-        block(FIRST + SECOND[:24] + b"\4" + SECOND[25:]) + block(b""),
+        block(FIRST + SECOND[:32] + b"\4" + SECOND[33:]) + block(b""),
         b"\xff" * 4,
     ],
     ids=range(11),

@@ -74,8 +74,9 @@ def _execute(engine: MatchingEngine, batch: bytes) -> bytes:
 _INSTRUMENTS = _restored(SNAPSHOTS[0]).instruments
 FULL_REPORTS = tuple(filter(None, (_execute(_restored(SNAPSHOTS[0]), batch) for batch in BATCHES[2:12])))
 RECORDED_ORDERS = (
-    RecordedOrder(1, 5, 9, 2, 1).pack() + RecordedOrder(2, 5, 0, 2, 6, 32, None, Attributes(expire_time=7)).pack(),
-    RecordedOrder(2**40, 9, 9, 4, 0, 5, 2**125, Attributes(stop_price=3)).pack(),
+    RecordedOrder(1, 5, 9, 9, 2, 1).pack()
+    + RecordedOrder(2, 5, 0, 0, 2, 6, 32, None, Attributes(expire_time=7)).pack(),
+    RecordedOrder(2**40, 9, 9, 11, 4, 0, 5, 2**125, Attributes(stop_price=3)).pack(),
 )
 
 

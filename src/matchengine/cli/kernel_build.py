@@ -20,14 +20,22 @@ def describe() -> str:
 
 
 def is_stale() -> bool:
-    """Whether the compiled kernel in this checkout is older than its source.
+    """Whether the compiled kernel in this checkout, or another compiled module, is older than its source.
 
     Python imports the compiled module, so changes of the source would have no effect.
     """
     if not (_SETUP.exists() and IS_COMPILED):
         return False
-    compiled = min(file.stat().st_mtime for file in _DIRECTORY.glob("*.so"))
-    return any(file.stat().st_mtime > compiled for file in _DIRECTORY.iterdir() if file.suffix in _SOURCES)
+    builds = [(list(_DIRECTORY.glob("*.so")), [file for file in _DIRECTORY.iterdir() if file.suffix in _SOURCES])]
+    builds += [
+        (list(source.parent.glob(f"{source.stem}.*so")), [source, *source.parent.glob("*.pxd")])
+        for source in (_SETUP.parent / "src").rglob("*.pyx")
+    ]
+    return any(
+        max(file.stat().st_mtime for file in sources) > min(file.stat().st_mtime for file in modules)
+        for modules, sources in builds
+        if modules and sources
+    )
 
 
 def require_fresh() -> None:

@@ -66,7 +66,7 @@ cdef enum:
     MAX_ACCOUNTS = 1048576
     MAX_INSTRUMENTS = 4096
     MAX_FULL_BYTES = 320
-    MAX_RECORDED_BYTES = 92
+    MAX_RECORDED_BYTES = 100
     MAX_TEXT_ID = 36
     RECORDED_PER_BLOCK = 4096
     MILLION = 1000000
@@ -113,7 +113,7 @@ cdef packed struct Booking:
 
 cdef packed struct RecordedOrder:
     uint64_t order_id
-    int64_t quantity, entry_time
+    int64_t quantity, entry_time, update_time
     How how
 
 cdef packed struct AccountRecord:
@@ -126,7 +126,7 @@ cdef struct Order:
     uint64_t order_id
     uint32_t next
     How how
-    int64_t quantity, entry_time
+    int64_t quantity, entry_time, update_time
     Amount notional
 
 cdef struct AttributesRow:
@@ -302,6 +302,7 @@ cdef class Recorder:
                 full.sequence = account.sequence
             if order != &other:
                 _change(order, report, command, attributes)
+                order.update_time = self.time
         full.index, full.time, full.order_qty, full.entry_time = self.index, self.time, order.quantity, order.entry_time
         full.how = order.how
         full.how.parts &= HAS_NOTIONAL | HAS_ATTRIBUTES
@@ -470,7 +471,8 @@ cdef class Recorder:
                 raise ValueError(f"snapshot: the recorded order at byte {at} of a block cannot be")
             at += size
             order = self._blank_order(record.order_id)
-            order.how, order.quantity, order.entry_time = record.how, record.quantity, record.entry_time
+            order.how, order.quantity = record.how, record.quantity
+            order.entry_time, order.update_time = record.entry_time, record.update_time
             order.notional = (<const Amount*> (record + 1))[0] if record.how.parts & HAS_NOTIONAL else Amount(0, 0)
             if record.how.parts & HAS_ATTRIBUTES:
                 attributes = <const Attributes*> (start + at) - 1
@@ -571,7 +573,9 @@ cdef inline void _change(
 
 cdef char* _pack(char* out, const Order* order, Table* attributes) noexcept:
     """Write the record of an order in a snapshot; returns where it ends."""
-    (<RecordedOrder*> out)[0] = RecordedOrder(order.order_id, order.quantity, order.entry_time, order.how)
+    (<RecordedOrder*> out)[0] = RecordedOrder(
+        order.order_id, order.quantity, order.entry_time, order.update_time, order.how
+    )
     out += sizeof(RecordedOrder)
     if order.how.parts & HAS_NOTIONAL:
         (<Amount*> out)[0] = order.notional
@@ -585,7 +589,7 @@ cdef char* _pack(char* out, const Order* order, Table* attributes) noexcept:
 cdef size_t _checked_size(const RecordedOrder* record, size_t left) noexcept:
     """The size of such a record, or 0 if it cannot be."""
     cdef size_t size = sizeof(RecordedOrder)
-    if left < size or not record.order_id or record.quantity <= 0 or record.entry_time < 0:
+    if left < size or not record.order_id or record.quantity <= 0 or (record.entry_time | record.update_time) < 0:
         return 0
     cdef How how = record.how
     if how.parts & ~(HAS_NOTIONAL | HAS_ATTRIBUTES | LACKS_FILLS) or how.flags & ~(CHOICES | WAITS):

@@ -149,7 +149,7 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
     fields = _FIXED.unpack_from(records, start)
     parts = fields[_PARTS]
     more = _parts(bytes(records[start + MIN_FULL_BYTES : end]), parts) if parts else ()
-    return FullReport(*fields[:_SIZE], *fields[_PARTS + 1 :], *more), end  # type: ignore[arg-type]
+    return FullReport(*fields[:_SIZE], *fields[_PARTS + 1 :], *more), end
 
 
 def _parts(rest: bytes, parts: int) -> tuple[int | None, int | None, int | None, Attributes | None, str, str]:

@@ -509,11 +509,12 @@ class MatchingEngine(BaseEngine):
     def order_status(self, order: OpenOrder, index: int = 0) -> FullReport:
         """A full report with the state of an order that is open now; RuntimeError unless ``is_recorded``.
 
-        It has the type :data:`~.full_reports.ORDER_STATUS`, and no sequence.
+        It has the type :data:`~.full_reports.ORDER_STATUS`, no sequence, and the time of the order's last report, or
+        0 if that is not known.
         """
         if self._recording is None:
             raise RuntimeError("only an engine that is made with is_recorded has full reports")
-        return self._recording.status(order, index, self._time, self.client_ids.text)
+        return self._recording.status(order, index, self.client_ids.text)
 
     def book_sequence(self, instrument: int) -> int:
         """The number of the last report about an instrument; KeyError for an unknown one.

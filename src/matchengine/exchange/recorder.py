@@ -39,8 +39,10 @@ from matchengine.exchange.layout import MAX_ACCOUNTS, TERMS
 from matchengine.exchange.snapshot import ACCOUNT, RECORDED_PER_BLOCK
 from matchengine.exchange.types import FLOATING, CommandType, ExecType, OrderFlag, OrdStatus, OrdType, Reason, Rule
 
-#: order id, quantity, entry time, parts, order type, time in force, flags; the parts follow as in a full report.
-RECORDED_ORDER: Final = struct.Struct("<QqqBBBB")
+#: order id, quantity, entry time, time of the last report, parts, order type, time in force, flags
+#:
+#: The parts follow as in a full report.
+RECORDED_ORDER: Final = struct.Struct("<QqqqBBBB")
 #: Among those parts: the order has had fills that are not known.
 LACKS_FILLS: Final = 16
 
@@ -56,6 +58,7 @@ class RecordedOrder(msgspec.Struct, frozen=True, gc=False):
     order_id: int = 0
     quantity: int = 0
     entry_time: int = 0
+    update_time: int = 0
     ord_type: int = 0
     time_in_force: int = 0
     flags: int = 0
@@ -72,7 +75,7 @@ class RecordedOrder(msgspec.Struct, frozen=True, gc=False):
             parts |= HAS_ATTRIBUTES
             rest += self.attributes.pack()
         fields = astuple(self)
-        return RECORDED_ORDER.pack(*fields[:3], parts, *fields[3:6]) + rest
+        return RECORDED_ORDER.pack(*fields[:4], parts, *fields[4:7]) + rest
 
     def completed(self, report: ReportRecord, index: int, time: int, **others: object) -> FullReport:
         """A report with what is known of this order; ``others`` are further fields."""
@@ -101,7 +104,7 @@ def unpack_recorded(records: bytes) -> Iterator[RecordedOrder]:
 
 def _unpack_order(records: bytes, at: int) -> RecordedOrder | None:
     try:
-        order_id, quantity, entry_time, parts, ord_type, time_in_force, flags = RECORDED_ORDER.unpack_from(records, at)
+        order_id, quantity, *times, parts, ord_type, time_in_force, flags = RECORDED_ORDER.unpack_from(records, at)
         start = at + RECORDED_ORDER.size
         end = start + (AMOUNT_BYTES if parts & HAS_NOTIONAL else 0)
         attributes = Attributes(*TERMS.unpack_from(records, end)[1:]) if parts & HAS_ATTRIBUTES else None
@@ -109,12 +112,12 @@ def _unpack_order(records: bytes, at: int) -> RecordedOrder | None:
         return None
     notional = int.from_bytes(records[start:end], "little")
     # No order trades more than 2^63 lots at 2^63 ticks.
-    if min(order_id, quantity) <= 0 or entry_time < 0 or notional >> 126 or flags & ~(_CHOICES | WAITS):
+    if min(order_id, quantity) <= 0 or min(times) < 0 or notional >> 126 or flags & ~(_CHOICES | WAITS):
         return None
     if not OrdType.MARKET <= ord_type <= OrdType.STOP_LIMIT or time_in_force > 7:
         return None
     known = None if parts & LACKS_FILLS else notional
-    return RecordedOrder(order_id, quantity, entry_time, ord_type, time_in_force, flags, known, attributes)
+    return RecordedOrder(order_id, quantity, times[0], times[1], ord_type, time_in_force, flags, known, attributes)
 
 
 class Recorder:
@@ -182,7 +185,7 @@ class Recorder:
             if report.exec_type == ExecType.TRADE:
                 others |= self._book(report)
             if order.order_id:
-                order = self._orders[order.order_id] = _changed(order, report, command)
+                order = self._orders[order.order_id] = _changed(order, report, command, self._time)
                 if not report.leaves_qty:
                     del self._orders[order.order_id]
         for field, number in (("text_id", report.cl_ord_id), ("orig_text_id", report.orig_cl_ord_id)):
@@ -194,7 +197,7 @@ class Recorder:
         waits = report.exec_type == ExecType.NEW and command.ord_type in (OrdType.STOP, OrdType.STOP_LIMIT)
         flags = command.flags & _CHOICES | (WAITS if waits else 0)
         how = (command.ord_type, command.time_in_force, flags)
-        return RecordedOrder(report.order_id, command.quantity, self._time, *how, 0, command.attributes)
+        return RecordedOrder(report.order_id, command.quantity, self._time, self._time, *how, 0, command.attributes)
 
     def _count(self, report: ReportRecord) -> int:
         """Number a report as the kernel does; returns its sequence among those of its account."""
@@ -296,7 +299,7 @@ def _commands(records: bytes, level: int) -> list[CommandRecord]:
     return commands
 
 
-def _changed(order: RecordedOrder, report: ReportRecord, command: CommandRecord | None) -> RecordedOrder:
+def _changed(order: RecordedOrder, report: ReportRecord, command: CommandRecord | None, time: int) -> RecordedOrder:
     """An order behind a report that is no rejection."""
     quantity, flags, notional = order.quantity, order.flags, order.notional
     # What is canceled or expires is no longer in the report, and the order keeps its last quantity.
@@ -308,7 +311,7 @@ def _changed(order: RecordedOrder, report: ReportRecord, command: CommandRecord 
         flags &= ~WAITS
     elif report.exec_type == ExecType.REPLACED and command and command.type == CommandType.REPLACE:
         flags = _replaced_flags(order, command.flags)
-    return replace(order, quantity=quantity, flags=flags, notional=notional)
+    return replace(order, quantity=quantity, update_time=time, flags=flags, notional=notional)
 
 
 def _replaced_flags(order: RecordedOrder, given: int) -> int:

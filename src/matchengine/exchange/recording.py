@@ -17,9 +17,11 @@ from matchengine.exchange.types import OrderFlag, OrdStatus, OrdType, TimeInForc
 #: The compiled recorder, if there is one.
 BestRecorder: type[Recorder]
 try:
-    from matchengine.exchange.fast_recorder import Recorder as BestRecorder
+    from matchengine.exchange import fast_recorder
 except ImportError:
     BestRecorder = Recorder
+else:
+    BestRecorder = fast_recorder.Recorder
 
 #: The full reports for so many bytes of reports have at most 1 MiB.
 _PIECE_BYTES: Final = 2**20 // MAX_FULL_BYTES * REPORT_BYTES
@@ -108,7 +110,7 @@ class Recording:
         if len(self.recorder) != count:
             raise ValueError(f"snapshot: {len(self.recorder)} of {count} open orders are recorded")
 
-    def status(self, order: OpenOrder, index: int, time: int, text: Callable[[int, int], str]) -> FullReport:
+    def status(self, order: OpenOrder, index: int, text: Callable[[int, int], str]) -> FullReport:
         """See :meth:`MatchingEngine.order_status`."""
         self.settle()
         (recorded,) = unpack_recorded(self.recorder.order(order.order_id))
@@ -118,13 +120,13 @@ class Recording:
             price=order.price, leaves_qty=order.leaves_qty, cum_qty=order.cum_qty,
         )  # fmt: skip
         text_id = text(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else ""
-        return recorded.completed(report, index, time, text_id=text_id)
+        return recorded.completed(report, index, recorded.update_time, text_id=text_id)
 
 
 def plain_seeds(orders: Iterable[tuple[int, int, int]]) -> bytes:
     """The records of limit orders without attributes, from their (id, leaves, cum)."""
     pack, how = RECORDED_ORDER.pack, (int(OrdType.LIMIT), int(TimeInForce.GTC), 0)
-    return b"".join([pack(number, leaves + cum, 0, cum and LACKS_FILLS, *how) for number, leaves, cum in orders])
+    return b"".join([pack(number, leaves + cum, 0, 0, cum and LACKS_FILLS, *how) for number, leaves, cum in orders])
 
 
 def seed_of(order: OpenOrder, partner: OpenOrder | None) -> bytes:
@@ -142,6 +144,6 @@ def seed_of(order: OpenOrder, partner: OpenOrder | None) -> bytes:
     ord_type = (OrdType.STOP_LIMIT if order.price else OrdType.STOP) if order.stop_price else OrdType.LIMIT
     flags = order.self_trade * OrderFlag.SELF_TRADE | (WAITS if order.stop_price else 0)
     return RecordedOrder(
-        order.order_id, order.leaves_qty + order.cum_qty, 0, ord_type, order.time_in_force, flags,
+        order.order_id, order.leaves_qty + order.cum_qty, 0, 0, ord_type, order.time_in_force, flags,
         None if order.cum_qty else 0, None if attributes == Attributes() else attributes,
     ).pack()  # fmt: skip

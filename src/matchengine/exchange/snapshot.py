@@ -99,7 +99,7 @@ ORDER: Final = Struct("<QQIqqq")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
-_MAX_RECORDED_BYTES: Final = 92 * RECORDED_PER_BLOCK
+_MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
 _ACCOUNTS_PER_BLOCK: Final = 8192
 #: For one instrument.
 _MOST_RULES: Final = len(Rule)
