@@ -11,10 +11,10 @@ from typing import Any, Final, TypeAlias
 
 from matchengine.cli.show import attributes, moment, status_words
 from matchengine.util.printable import json_line, printable
-from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 
 #: How the values of some kinds are written.
-_Formats: TypeAlias = Mapping[Kind, Callable[[Any], str]]
+_Formats: TypeAlias = Mapping[CellType, Callable[[Any], str]]
 
 #: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
 #: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
@@ -23,16 +23,16 @@ _PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[A-Za-z].*", re.DOTALL)
 _VALUE: Final = re.compile(
     r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
 )
-_NUMBERS: Final = (Kind.ID, Kind.ACCOUNT, Kind.COUNT, Kind.DECIMAL)
+_NUMBERS: Final = (CellType.ID, CellType.ACCOUNT, CellType.COUNT, CellType.DECIMAL)
 
 #: A client id is one cell, whether it is a number or a text.
 _REPORT_CELLS: Final = {
     **REPORT_COLUMNS,
-    "client_id": Column("client_id", Kind.TEXT, lambda report: report.text_id or str(report.cl_ord_id or "")),
-    "orig_client_id": Column("orig_client_id", Kind.TEXT, lambda r: r.orig_text_id or str(r.orig_cl_ord_id or "")),
-    "partner": Column("partner", Kind.TEXT, lambda report: str(report.partner or "")),
-    "status": Column("status", Kind.WORD, status_words),
-    "attributes": Column("attributes", Kind.WORD, lambda report: ", ".join(attributes(report))),
+    "client_id": Column("client_id", CellType.TEXT, lambda report: report.text_id or str(report.cl_ord_id or "")),
+    "orig_client_id": Column("orig_client_id", CellType.TEXT, lambda r: r.orig_text_id or str(r.orig_cl_ord_id or "")),
+    "partner": Column("partner", CellType.TEXT, lambda report: str(report.partner or "")),
+    "status": Column("status", CellType.WORD, status_words),
+    "attributes": Column("attributes", CellType.WORD, lambda report: ", ".join(attributes(report))),
 }
 
 
@@ -64,7 +64,7 @@ class CsvRows:
 
     def __call__(self, rows: Sequence[Any]) -> None:
         """Print the next rows."""
-        formats: _Formats = {Kind.TIME: _iso_time, Kind.TEXT: spreadsheet_text, Kind.FLAG: json_line}
+        formats: _Formats = {CellType.TIME: _iso_time, CellType.TEXT: spreadsheet_text, CellType.FLAG: json_line}
         cells = [_cells(column, rows, formats) for column in self._columns]
         csv.writer(sys.stdout, lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
         self._header = []
@@ -80,7 +80,7 @@ class TableRows:
 
     def __call__(self, rows: Sequence[Any]) -> None:
         """Print the next rows."""
-        cells = [_cells(column, rows, {Kind.TIME: moment, Kind.TEXT: printable}) for column in self._columns]
+        cells = [_cells(column, rows, {CellType.TIME: moment, CellType.TEXT: printable}) for column in self._columns]
         self._widths = [max([width, *map(len, each)]) for width, each in zip(self._widths, cells, strict=True)]
         line = "  ".join(
             f"{{:{'>' if column.kind in _NUMBERS else '<'}{width}}}"

@@ -14,7 +14,7 @@ import pyarrow as pa
 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
-from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 from matchengine.venue.typed_records import AnyReport, TradeRow
 
 if TYPE_CHECKING:
@@ -26,13 +26,13 @@ DIGITS: Final = 38
 _WIDE_DIGITS: Final = 76
 _TIME: Final = pa.timestamp("ns", "UTC")
 _TYPES: Final = {
-    Kind.TIME: _TIME,
-    Kind.ID: pa.uint64(),
-    Kind.ACCOUNT: pa.uint32(),
-    Kind.COUNT: pa.int64(),
-    Kind.WORD: pa.string(),
-    Kind.TEXT: pa.string(),
-    Kind.FLAG: pa.bool_(),
+    CellType.TIME: _TIME,
+    CellType.ID: pa.uint64(),
+    CellType.ACCOUNT: pa.uint32(),
+    CellType.COUNT: pa.int64(),
+    CellType.WORD: pa.string(),
+    CellType.TEXT: pa.string(),
+    CellType.FLAG: pa.bool_(),
 }
 _ACTIONS: Final = {
     pb.UPDATE_ACTION_ADDED: "added",
@@ -48,8 +48,8 @@ def column_table(columns: Mapping[str, Column], rows: Sequence[Any]) -> pa.Table
     return pa.table({name: _array(column.kind, column.values(rows)) for name, column in columns.items()})
 
 
-def _array(kind: Kind, values: list[Any]) -> pa.Array:
-    return decimals(values) if kind is Kind.DECIMAL else pa.array(values, _TYPES[kind])
+def _array(kind: CellType, values: list[Any]) -> pa.Array:
+    return decimals(values) if kind is CellType.DECIMAL else pa.array(values, _TYPES[kind])
 
 
 def trade_table(trades: Sequence[pb.Trade | TradeRow]) -> pa.Table:

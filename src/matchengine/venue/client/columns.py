@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from matchengine.v1 import exchange_pb2 as pb
 
 
-class Kind(Enum):
+class CellType(Enum):
     """What the values of a column are."""
 
     #: Nanoseconds since the epoch.
@@ -31,18 +31,18 @@ class Column(NamedTuple):
     """A column whose values are the field of its name in each row, or what ``read`` makes of the row."""
 
     name: str
-    kind: Kind
+    kind: CellType
     read: Callable[[Any], Any] | None = None
 
     def values(self, rows: Iterable[Any]) -> list[Any]:
         """One for each row; None where there is no value, such as the price of a market order."""
         found = map(self.read or attrgetter(self.name), rows)
-        if self.kind in (Kind.ACCOUNT, Kind.COUNT, Kind.FLAG):
+        if self.kind in (CellType.ACCOUNT, CellType.COUNT, CellType.FLAG):
             return list(found)
         return [value or None for value in found]
 
 
-def _columns(kind: Kind, names: str) -> Iterable[Column]:
+def _columns(kind: CellType, names: str) -> Iterable[Column]:
     return (Column(name, kind) for name in names.split())
 
 
@@ -51,55 +51,55 @@ def _words(name: str, enum: Any, field: str = "") -> Column:
     prefix = enum.Name(0).rpartition("_")[0] + "_"
     words = {number: word.removeprefix(prefix).lower() if number else "" for word, number in enum.items()}
     read = attrgetter(field or name)
-    return Column(name, Kind.WORD, lambda row: words[number] if (number := read(row)) in words else str(number))
+    return Column(name, CellType.WORD, lambda row: words[number] if (number := read(row)) in words else str(number))
 
 
 def _by_name(*columns: Column) -> Mapping[str, Column]:
     return {column.name: column for column in columns}
 
 
-_TIME: Final = Column("time", Kind.TIME, attrgetter("exchange_time"))
+_TIME: Final = Column("time", CellType.TIME, attrgetter("exchange_time"))
 
 #: What the answer to a command has.
 ANSWER_COLUMNS: Final = _by_name(
-    Column("account", Kind.ACCOUNT),
+    Column("account", CellType.ACCOUNT),
     _words("side", pb.Side),
-    *_columns(Kind.WORD, "exec_type ord_status"),
-    *_columns(Kind.TEXT, "symbol text_id"),
-    Column("reason", Kind.WORD),
-    *_columns(Kind.ID, "order_id cl_ord_id orig_cl_ord_id trade_id"),
-    *_columns(Kind.DECIMAL, "price last_px last_qty leaves_qty cum_qty position"),
+    *_columns(CellType.WORD, "exec_type ord_status"),
+    *_columns(CellType.TEXT, "symbol text_id"),
+    Column("reason", CellType.WORD),
+    *_columns(CellType.ID, "order_id cl_ord_id orig_cl_ord_id trade_id"),
+    *_columns(CellType.DECIMAL, "price last_px last_qty leaves_qty cum_qty position"),
 )
 REPORT_COLUMNS: Final = _by_name(
     _TIME,
-    Column("sequence", Kind.ID),
+    Column("sequence", CellType.ID),
     *ANSWER_COLUMNS.values(),
-    Column("orig_text_id", Kind.TEXT),
-    Column("entry_time", Kind.TIME),
-    *_columns(Kind.DECIMAL, "order_qty cum_notional avg_px fee"),
+    Column("orig_text_id", CellType.TEXT),
+    Column("entry_time", CellType.TIME),
+    *_columns(CellType.DECIMAL, "order_qty cum_notional avg_px fee"),
     _words("liquidity", pb.Liquidity),
     _words("ord_type", pb.OrdType),
     _words("time_in_force", pb.TimeInForce),
-    Column("expire_time", Kind.TIME),
-    *_columns(Kind.DECIMAL, "stop_price display_quantity min_quantity"),
+    Column("expire_time", CellType.TIME),
+    *_columns(CellType.DECIMAL, "stop_price display_quantity min_quantity"),
     # It may be a percentage.
-    Column("trail", Kind.WORD),
+    Column("trail", CellType.WORD),
     _words("peg", pb.Peg),
-    Column("peg_offset", Kind.DECIMAL),
-    *_columns(Kind.FLAG, "floating post_only"),
+    Column("peg_offset", CellType.DECIMAL),
+    *_columns(CellType.FLAG, "floating post_only"),
     _words("self_trade", pb.SelfTrade),
-    Column("partner", Kind.ID),
+    Column("partner", CellType.ID),
 )
 TRADE_COLUMNS: Final = _by_name(
     _TIME,
-    Column("trade_id", Kind.ID),
-    *_columns(Kind.DECIMAL, "price quantity"),
+    Column("trade_id", CellType.ID),
+    *_columns(CellType.DECIMAL, "price quantity"),
     _words("taker", pb.Side, "taker_side"),
 )
 CANDLE_COLUMNS: Final = _by_name(
-    Column("time", Kind.TIME),
-    *_columns(Kind.DECIMAL, "open high low close volume"),
-    Column("trades", Kind.COUNT),
-    *_columns(Kind.DECIMAL, "notional taker_buy_volume taker_buy_notional"),
-    *_columns(Kind.ID, "first_trade_id last_trade_id"),
+    Column("time", CellType.TIME),
+    *_columns(CellType.DECIMAL, "open high low close volume"),
+    Column("trades", CellType.COUNT),
+    *_columns(CellType.DECIMAL, "notional taker_buy_volume taker_buy_notional"),
+    *_columns(CellType.ID, "first_trade_id last_trade_id"),
 )
