@@ -16,7 +16,7 @@ from psycopg import AsyncConnection, sql
 from matchengine.errors import DataDirError
 from matchengine.export.following import ExportPosition
 from matchengine.export.rows import ALL_REPORT_COLUMNS, ALL_TRADE_COLUMNS, report_slices, trade_slices
-from matchengine.venue.client.columns import Column, Kind
+from matchengine.venue.client.columns import CellType, Column
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.typed_records import ReportRow
 
@@ -42,13 +42,13 @@ _TABLES: Final = {
     )
 }
 _TYPES: Final = {
-    Kind.TIME: "bigint",
-    Kind.ID: "numeric(20)",
-    Kind.ACCOUNT: "bigint",
-    Kind.DECIMAL: "numeric",
-    Kind.WORD: "text",
-    Kind.TEXT: "text",
-    Kind.FLAG: "boolean",
+    CellType.TIME: "bigint",
+    CellType.ID: "numeric(20)",
+    CellType.ACCOUNT: "bigint",
+    CellType.DECIMAL: "numeric",
+    CellType.WORD: "text",
+    CellType.TEXT: "text",
+    CellType.FLAG: "boolean",
 }
 #: Only this way to a timestamptz is both exact and immutable, as a generated column has to be.
 _TIMESTAMP: Final = "(timestamp 'epoch' + {}_ns / 1000 * interval '1 microsecond') AT TIME ZONE 'UTC'"
@@ -217,12 +217,12 @@ def _written(table: str) -> list[str]:
 
 def _name(column: Column) -> str:
     """A timestamptz has only microseconds, so a time is written as a number, and the timestamptz is made of that."""
-    return f"{column.name}_ns" if column.kind is Kind.TIME else column.name
+    return f"{column.name}_ns" if column.kind is CellType.TIME else column.name
 
 
 def _definitions() -> Iterator[str]:
     for table, columns in _TABLES.items():
-        times = (column.name for column in columns if column.kind is Kind.TIME)
+        times = (column.name for column in columns if column.kind is CellType.TIME)
         definitions = [
             *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
             *(f"{_name(column)} {_TYPES[column.kind]}" for column in columns),

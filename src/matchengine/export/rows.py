@@ -15,7 +15,7 @@ from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.types import Side, UpdateAction
 from matchengine.v1.journal_pb2 import JournalBatch
-from matchengine.venue.client.columns import REPORT_COLUMNS, TRADE_COLUMNS, Column, Kind
+from matchengine.venue.client.columns import REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.typed_records import ReportRow, full_rows
 
@@ -49,13 +49,13 @@ class UpdateRow(msgspec.Struct, gc=False):
         return 0 if self.action == _CROSSED else _BOTH_SIDES - self.side
 
 
-_PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", Kind.ID, attrgetter("index"))}
+_PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", CellType.ID, attrgetter("index"))}
 ALL_REPORT_COLUMNS: Final = {**_PLACE, **REPORT_COLUMNS}
 ALL_TRADE_COLUMNS: Final = {**_PLACE, "symbol": REPORT_COLUMNS["symbol"], **TRADE_COLUMNS}
 ALL_BOOK_COLUMNS: Final = {
     **_PLACE,
     "symbol": REPORT_COLUMNS["symbol"],
-    "action": Column("action", Kind.WORD, lambda update: _CHANGES[update.action]),
+    "action": Column("action", CellType.WORD, lambda update: _CHANGES[update.action]),
     **{name: REPORT_COLUMNS[name] for name in ("side", "order_id")},
     **{name: TRADE_COLUMNS[name] for name in ("price", "quantity", "trade_id")},
 }
