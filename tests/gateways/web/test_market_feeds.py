@@ -2,26 +2,24 @@
 
 import asyncio
 import json
+import random
 from contextlib import aclosing
 from types import SimpleNamespace
 
 import pytest
+from kept_trades import START_MS, KeptTrades
 
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web import market_feeds
-from matchengine.gateways.web.market_answers import average, pairs
+from matchengine.gateways.web.market_answers import pairs
 from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
-from matchengine.gateways.web.markets import Market
+from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.live_books import LiveBook
 
-MARKET = Market("ACME", "ACME", "USD", "0.01", "1")
-#: The start of a minute.
-START_MS = 1_800_000_000_000
 
-
-def trade(number, time_ms=START_MS, price="100"):
-    return pb.Trade(trade_id=number, price=price, quantity="5", exchange_time=time_ms * 1_000_000)
+def feed_of(reader):
+    return TradeFeed(reader, MarketHistory(reader), "ACME")
 
 
 def followed(feed, stream):
@@ -37,104 +35,121 @@ async def turns():
         await asyncio.sleep(0)
 
 
-def test_trades_that_come_again_count_once():
-    class Reader:
+@pytest.fixture
+def nodes(monkeypatch):
+    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
+    return KeptTrades()
+
+
+def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes):
+    nodes.trade(START_MS)
+    attempts = []
+
+    async def trade_batches(_symbol, *, after):
         """Loses all nodes within a batch."""
-
-        attempts = 0
-
-        async def trade_batches(self, _symbol, *, after):
-            assert after == 0
-            self.attempts += 1
-            yield pb.TradesResponse(trades=[trade(1), trade(2)], more=True)
-            if self.attempts == 1:
-                raise NoLeaderError("no node answers")
-            yield pb.TradesResponse(trades=[trade(3)], sequence=5)
+        attempts.append(after)
+        if len(attempts) == 1:
+            nodes.trade(START_MS), nodes.trade(START_MS)
+        yield pb.TradesResponse(trades=nodes.trades[1:3], more=True)
+        if len(attempts) == 1:
+            raise NoLeaderError("no node answers")
+        yield pb.TradesResponse(trades=[nodes.trade(START_MS)], sequence=5)
 
     async def use():
-        feed = TradeFeed(Reader(), MARKET)
+        nodes.trade_batches, feed = trade_batches, feed_of(nodes)
         events = followed(feed, "trade")
         with pytest.raises(NoLeaderError):
             await feed.follow()
         await feed.follow()
-        assert ([event["t"] for event in events], str(feed.candles.since(0).volume)) == ([1, 2, 3], "15")
+        assert ([event["t"] for event in events], attempts) == ([2, 3, 4], [1, 1])
+        assert [row["id"] for row in followed(feed, "lastTrades")[0]["trades"]] == [1, 2, 3, 4]
 
     asyncio.run(use())
 
 
-def test_a_complete_candle_has_the_trades_that_come_late(monkeypatch):
-    clock = [START_MS]
-    monkeypatch.setattr(market_feeds, "now_ms", lambda: clock[0])
-    monkeypatch.setattr(market_feeds, "_TICK_S", 0)
+@pytest.mark.parametrize("seed", range(12))
+def test_candles_and_tickers_count_each_trade_once_however_query_and_feed_overlap(nodes, seed):
+    chance, sent = random.Random(seed), []
+
+    def send(count):
+        feed._add(nodes.trades[len(sent) : len(sent) + count])
+        sent[:] = nodes.trades[: len(sent) + count]
+
+    def go_on():
+        for _ in range(chance.randrange(4)):
+            nodes.trade(now_ms, quantity=str(chance.randrange(1, 9)))
+        send(chance.randrange(4))
 
     async def depth(_symbol, _levels):
-        return pb.DepthResponse(sequence=2)
-
-    async def use():
-        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
-        events = followed(feed, "kline_1m")
-        feed._add([trade(1)])
-        feed.advance(1)
-        clock[0] = START_MS + 60_001
-        ticking = asyncio.create_task(feed._tick())
-        await turns()
-        feed._add([trade(2, START_MS + 59_999, "130")])
-        feed.advance(2)
-        await turns()
-        ticking.cancel()
-        assert [event["k"]["c"] for event in events if event["k"]["x"]] == ["130"]
-
-    asyncio.run(use())
-
-
-def test_tickers_have_the_best_prices_and_do_not_wait_for_late_trades(monkeypatch):
-    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
-    monkeypatch.setattr(market_feeds, "_TICK_S", 0)
-
-    async def depth(_symbol, _levels):
-        return pb.DepthResponse(sequence=2, bids=[pb.Level(price="99", quantity="3")])
-
-    async def use():
-        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
-        whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
-        feed._add([trade(1)])
-        ticking = asyncio.create_task(feed._tick())
-        await turns()
-        ticking.cancel()
-        assert (whole[1]["b"], whole[1]["c"], short[1]["c"]) == ("99", "100", "100")
-
-    asyncio.run(use())
-
-
-def test_a_day_and_an_average_end_with_the_last_trade(monkeypatch):
-    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS + 600_000)
-
-    async def depth(_symbol, _levels):
+        send(len(nodes.trades))
         return pb.DepthResponse()
 
     async def use():
-        feed = TradeFeed(SimpleNamespace(depth=depth), MARKET)
-        assert (await feed.day())["lastQty"] == "0"
-        feed._add([trade(1, price="90")])
-        assert (await feed.day())["lastQty"] == "5"
-        assert average(feed.candles.latest("1m", START_MS + 600_000, 5)) == "90", "the last price, not 0"
-        assert average(feed.candles.latest("1m", START_MS, 5)) == "90.00000000"
+        nonlocal now_ms
+        candles, days = followed(feed, "kline_1h"), followed(feed, "ticker")
+        for _ in range(5):
+            now_ms += chance.choice((1000, 61_000))
+            go_on()
+            await feed._tell_sums(now_ms)
+            volume = str(sum(int(trade.quantity) for trade in nodes.trades))
+            assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, len(nodes.trades))
+
+    feed, now_ms = feed_of(nodes), START_MS
+    nodes.trade(START_MS)
+    feed.advance(0)
+    nodes.around_queries, nodes.depth = go_on, depth
+    asyncio.run(use())
+
+
+def test_a_complete_candle_has_the_trades_that_come_late(nodes):
+    async def use():
+        feed = feed_of(nodes)
+        events = followed(feed, "kline_1m")
+        feed._add([nodes.trade(START_MS)])
+        feed.advance(1)
+        await feed._tell_sums(START_MS)
+        late = nodes.trade(START_MS + 59_999, "130")
+        telling = asyncio.create_task(feed._tell_sums(START_MS + 60_001))
+        await turns()
+        feed._add([late])
+        feed.advance(2)
+        await telling
+        assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
+            ("100", False),
+            ("130", True),
+            ("130", False),
+        ]
 
     asyncio.run(use())
 
 
-def test_each_candle_is_told_as_complete(monkeypatch):
-    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
-
+def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nodes):
     async def use():
-        feed = TradeFeed(None, MARKET)
+        feed = feed_of(nodes)
+        whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
+        nodes.trade(START_MS, "90"), nodes.trade(START_MS + 60_000, "100", "2")
+        for now_ms in (START_MS + 86_400_000, START_MS + 86_400_001):
+            await feed._tell_sums(now_ms)
+        assert [(event["b"], event["o"], event["Q"], event["v"]) for event in whole] == [
+            ("99", "90", "2", "7"),
+            ("99", "100", "2", "2"),
+        ]
+        assert short[1]["c"] == "100"
+
+    asyncio.run(use())
+
+
+def test_each_candle_is_told_as_complete_without_further_queries(nodes):
+    async def use():
+        feed = feed_of(nodes)
         events = followed(feed, "kline_1s")
-        feed._add([trade(1)])
+        feed._add([nodes.trade(START_MS)])
+        feed.advance(1)
         # Ticks come a little later than every second.
         for number in range(1, 1000):
-            feed._tell_candles(START_MS + number * 1002)
+            await feed._tell_sums(START_MS + number * 1002)
         complete = [event["k"]["t"] for event in events if event["k"]["x"]]
-        assert complete == [START_MS + second * 1000 for second in range(1000)]
+        assert (complete, nodes.sums) == ([START_MS + second * 1000 for second in range(1000)], 1)
 
     asyncio.run(use())
 
@@ -215,15 +230,15 @@ def test_the_best_levels_are_told_before_they_change():
     asyncio.run(use())
 
 
-def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch):
+def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch, nodes):
     monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
 
     async def use():
-        feed = TradeFeed(None, MARKET)
+        feed = feed_of(nodes)
         events = followed(feed, "lastTrades")
         telling = asyncio.create_task(feed._tell_last())
-        for numbers in (range(1, 20), range(20, 101)):
-            feed._add([trade(number) for number in numbers])
+        for count in (19, 81):
+            feed._add([nodes.trade(START_MS) for _ in range(count)])
         await turns()
         feed._add([])
         await turns()
@@ -233,7 +248,14 @@ def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwh
     asyncio.run(use())
 
 
-def test_trades_that_come_together_count_for_their_own_seconds():
-    feed = TradeFeed(None, MARKET)
-    feed._add([trade(number, START_MS + ms) for number, ms in enumerate((0, 999, 1000, 3000, 3001, 3999), 1)])
-    assert [candle.trades for candle in feed.candles.latest("1s", START_MS + 3999, 4)] == [2, 1, 0, 3]
+def test_trades_that_come_together_count_for_their_own_seconds(nodes):
+    async def use():
+        feed = feed_of(nodes)
+        events = followed(feed, "kline_1s")
+        feed.advance(6)
+        await feed._tell_sums(START_MS)
+        feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
+        await feed._tell_sums(START_MS + 3999)
+        assert [event["k"]["n"] for event in events] == [2, 1, 0, 3]
+
+    asyncio.run(use())

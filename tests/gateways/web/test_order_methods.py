@@ -1,145 +1,134 @@
-"""Commands about orders while the feed of their account is interrupted."""
+"""Answers about orders when the journal does not tell them, and the pages of lists."""
 
 import asyncio
+from math import inf
 from types import SimpleNamespace
 
 import pytest
 
-from matchengine.gateways.web import shared_feed
-from matchengine.gateways.web.account_feed import AccountFeed
+from matchengine.errors import NoLeaderError
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.order_answers import execution_report, queried
 from matchengine.gateways.web.order_methods import (
     amend,
     cancel,
     cancel_all,
     cancel_and_place,
-    open_orders,
+    own_trades,
+    place,
     place_pair,
-    status,
 )
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
+from matchengine.venue.client.reader import ExchangeReader
 
 OPEN = {"account": 7, "symbol": "ACME", "order_id": 3, "text_id": "a", "side": pb.SIDE_BUY, "price": "5.00"}
-
-
-class Reader:
-    """Answers reads.  The node that sends the reports hangs."""
-
-    account = 7
-
-    async def order(self, **_name):
-        return pb.OrderResponse(found=True, leaves_qty="6", cum_qty="4", ord_status="1", **OPEN)
-
-    async def open_orders(self):
-        return [await self.order()]
-
-    async def last_report(self):
-        return 9
+ORDER = {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "10", "price": "5.00"}
 
 
 class Gateway:
-    """Executes commands, and notes their kinds.  After a command the feed has ``reports``, if there are any."""
+    """Executes commands, and notes their kinds.  It is its own reader, whose journal does not answer."""
 
-    settings = SimpleNamespace(quote="USD")
+    settings, account, pages = SimpleNamespace(quote="USD"), 7, staticmethod(ExchangeReader.pages)
 
-    def __init__(self, answer, reports=()):
-        self.sent, self.deadlines, self.orders = [], [], self
-        self._answer, self._reports = answer, reports
-        self.feed = AccountFeed(Reader())
-        self.feed_of = lambda _call: self.feed
+    def __init__(self, *answer):
+        self.steps, self.deadlines, self.orders, self._answer = [], [], self, answer
+        self.reader_of = lambda _call: self
 
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
 
     async def send(self, batch, deadline_s):
         self.deadlines.append(deadline_s)
-        self.sent += [command.WhichOneof("command") for command in batch.commands]
-        for report in self._reports:
-            self.feed.journal.add(report)
-            self.feed.advance(9)
+        self.steps += [command.WhichOneof("command") for command in batch.commands]
         return pb.SubmitResponse(reports=self._answer, exchange_time=8_000_000)
+
+    async def order(self, **_name):
+        return pb.OrderResponse(found=True, leaves_qty="6", cum_qty="4", ord_status="1", **OPEN)
+
+    async def past_reports(self, **_query):
+        self.steps.append("journal")
+        raise NoLeaderError("no node answers")
 
 
 def report(kind, leaves, cum, **more):
-    status = {"4": "4", "5": "1", "F": "1", "0": "0"}[kind]
+    status = {"4": "4", "5": "1", "F": "1", "0": "0", "D": "0"}[kind]
     return pb.Report(exec_type=kind, ord_status=status, leaves_qty=leaves, cum_qty=cum, **{**OPEN, **more})
 
 
-def use(method, gateway, **values):
-    values = {"symbol": "ACME", **values}
-    return asyncio.run(method(gateway, Call(Parameters(values), 7, 5.0)))
+def use(method, gateway, deadline_s=inf, **values):
+    return asyncio.run(method(gateway, Call(Parameters({"symbol": "ACME", **values}), 7, deadline_s)))
 
 
-@pytest.mark.parametrize(
-    ("method", "kind", "values"),
-    [
-        (cancel, "cancel", {"orderId": "3"}),
-        (cancel_all, "cancel_all", {}),
-        (amend, "replace", {"orderId": "3", "newQty": "8"}),
-    ],
-)
-def test_a_command_does_not_wait_for_the_feed(monkeypatch, method, kind, values):
-    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
-    gateway = Gateway([report("5", "4", "4") if method is amend else report("4", "0", "4")])
-    answer = use(method, gateway, **values)
-    found = answer["amendedOrder"] if method is amend else answer[0] if method is cancel_all else answer
-    assert (gateway.sent, found["executedQty"]) == ([kind], "4")
+@pytest.mark.parametrize(("method", "values"), [(cancel, {"orderId": "3"}), (cancel_all, {})])
+def test_a_cancellation_is_told_without_the_journal_and_nothing_is_guessed(method, values):
+    answer = use(method, Gateway(report("4", "0", "4")), **values)
+    found = answer[0] if method is cancel_all else answer
+    names = ("status", "executedQty", "origQty", "cummulativeQuoteQty", "transactTime")
+    assert [found[name] for name in names] == ["CANCELED", "4", "-1", "-1", 8]
 
 
-def test_an_open_order_is_told_although_the_feed_is_interrupted(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
-    (listed,) = use(open_orders, Gateway([]))
-    found = use(status, Gateway([]), origClientOrderId="a")
-    assert (found["status"], found["executedQty"], found["origQty"]) == ("PARTIALLY_FILLED", "4", "10")
-    assert listed == found
+def test_an_amendment_does_not_wait_for_a_journal_that_hangs():
+    gateway = Gateway(report("5", "4", "4"))
+    gateway.past_reports = lambda **_query: asyncio.Event().wait()
+    assert use(amend, gateway, 0, orderId="3", newQty="8")["amendedOrder"]["qty"] == "8"
 
 
-def test_the_quantity_of_an_order_that_has_ended_is_not_guessed(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
-
-    async def order(_reader, **_name):
-        return pb.OrderResponse(leaves_qty="0", cum_qty="4", ord_status="4", **OPEN)
-
-    monkeypatch.setattr(Reader, "order", order)
-    with pytest.raises(ApiError, match="Timeout"):
-        use(status, Gateway([]), orderId="3")
+def test_a_new_order_needs_the_journal_only_for_the_commission_of_its_fills():
+    resting = Gateway(report("0", "10", "0"))
+    assert (use(place, resting, **ORDER)["fills"], resting.steps) == ([], ["new_order"])
+    own, others = (report("F", "6", "4", last_px="4.50", last_qty="4", trade_id=1, order_id=each) for each in (3, 2))
+    found = use(place, Gateway(report("0", "10", "0"), own, others), **ORDER)
+    assert (found["origQty"], found["cummulativeQuoteQty"], "fills" in found) == ("10", "18.00", False)
 
 
-def test_a_cancelled_order_has_the_sum_of_all_its_trades():
-    trades = [report("F", "6", "4", last_px="5", last_qty="4"), report("F", "5", "5", last_px="4", last_qty="1")]
-    found = use(cancel, Gateway([report("4", "0", "5")], [report("0", "10", "0"), *trades]), orderId="3")
-    assert (found["status"], found["origQty"], found["cummulativeQuoteQty"]) == ("CANCELED", "10", "24")
+def test_a_replacement_has_one_time_limit_for_both_commands_and_no_read_between_them():
+    gateway = Gateway(report("4", "0", "4"))
+    use(cancel_and_place, gateway, 5.0, **ORDER, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId="3")
+    assert (gateway.steps, gateway.deadlines) == (["cancel", "new_order", "journal"], [5.0, 5.0])
 
 
-def test_an_order_that_came_just_before_the_end_of_all_is_told():
-    came = {"order_id": 4, "text_id": "b"}
-    gateway = Gateway([report("4", "0", "0", **came)], [report("0", "2", "0", **came)])
-    (found,) = use(cancel_all, gateway)
-    assert (found["origClientOrderId"], found["origQty"], found["cummulativeQuoteQty"]) == ("b", "2", "0")
-
-
-def test_a_replacement_has_one_time_limit_for_both_commands():
-    order = {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "5", "price": "4.00"}
-    gateway = Gateway([report("4", "0", "4")])
-    use(cancel_and_place, gateway, **order, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId="3")
-    assert (gateway.sent, gateway.deadlines) == (["cancel", "new_order"], [5.0, 5.0])
-
-
-def test_half_a_pair_that_has_traded_is_not_told_as_rejected(monkeypatch):
-    monkeypatch.setattr(shared_feed, "_TIMEOUT_S", 0)
-    gateway = Gateway([report("4", "0", "4")])
+def test_half_a_pair_that_has_traded_is_not_told_as_rejected():
+    gateway = Gateway(report("4", "0", "4"))
 
     async def order(order_id=0, **_name):
-        return await Reader().order() if order_id else pb.OrderResponse()
+        return await Gateway.order(gateway) if order_id else pb.OrderResponse()
 
     async def send(batch, deadline_s):
         if len(batch.commands) == 1:
             return await Gateway.send(gateway, batch, deadline_s)
         return pb.SubmitResponse(reports=[report("0", "10", "0"), pb.Report(exec_type="8", reason="TOO_MANY_ORDERS")])
 
-    gateway.feed.reader.order, gateway.send = order, send
+    gateway.order, gateway.send = order, send
     parts = {"belowType": "LIMIT_MAKER", "belowPrice": "5", "aboveType": "STOP_LOSS", "aboveStopPrice": "6"}
     with pytest.raises(ApiError, match=r"TOO_MANY_ORDERS\. Order 3 has traded"):
         use(place_pair, gateway, side="BUY", quantity="10", **parts)
+
+
+@pytest.mark.parametrize(("limit", "count"), [("5", 5), ("50", 9)])
+def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, count):
+    fills = [report("F", "0", "1", last_px="1", last_qty="1", trade_id=number) for number in range(1, 10)]
+
+    async def past_reports(*, limit, after, **_query):
+        end = (first := int(after or 0)) + min(limit, 2)
+        return ReportPage(reports=fills[first:end], next=b"%d" % end, more=end < len(fills))
+
+    gateway = Gateway()
+    gateway.past_reports = past_reports
+    assert [row["id"] for row in use(own_trades, gateway, fromId="0", limit=limit)] == list(range(1, count + 1))
+
+
+@pytest.mark.parametrize(
+    ("kind", "reason", "status", "execution"),
+    [
+        ("4", "", "CANCELED", "CANCELED"),
+        ("4", "IOC_REMAINDER", "EXPIRED", "EXPIRED"),
+        ("4", "SELF_TRADE_PREVENTED", "EXPIRED_IN_MATCH", "TRADE_PREVENTION"),
+        ("D", "SELF_TRADE_PREVENTED", "NEW", "TRADE_PREVENTION"),
+    ],
+)
+def test_orders_that_the_exchange_ends_are_expired(kind, reason, status, execution):
+    order = report(kind, "2", "0", reason=reason)
+    assert (queried(order)["status"], execution_report(order, "USD", 0)["x"]) == (status, execution)

@@ -64,16 +64,10 @@ def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     [([pb.Report(exec_type="9", reason="ACCOUNT_NOT_GRANTED")], -2015), ([pb.Report(exec_type="r")], -2011)],
 )
 def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
-    async def open_orders(_symbol, **_options):
-        return []
-
     async def send(_batch, _deadline_s):
         return pb.SubmitResponse(reports=reports)
 
-    gateway = SimpleNamespace(
-        feed_of=lambda _call: SimpleNamespace(open_orders=open_orders),
-        orders=SimpleNamespace(send=send),
-    )
+    gateway = SimpleNamespace(orders=SimpleNamespace(send=send))
     with pytest.raises(ApiError) as caught:
         asyncio.run(cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7)))
     assert caught.value.code == code

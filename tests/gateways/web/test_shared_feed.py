@@ -104,49 +104,63 @@ def test_an_event_is_made_once_and_only_for_subscribers():
     asyncio.run(use())
 
 
-def test_the_feed_that_was_not_used_for_longest_makes_room():
+def test_there_is_room_for_so_many_feeds():
     async def use():
-        kept = SharedFeeds(Counted, most=3)
-        first, second, third = (kept.get(key) for key in "abc")
-        assert kept.get("a") is first
+        books = SharedFeeds(Counted, most=2)
+        first, _ = books.get("a"), books.get("b")
         with pytest.raises(ApiError, match="overloaded"):
-            kept.get("d")
-        first.used_s -= 90
-        second.used_s -= 70
-        third.used_s -= 80
-        first.subscribe("x", print)
-        kept.get("d")
-        assert kept.get("b") is second
-        with pytest.raises(ApiError, match="overloaded"):
-            kept.get("c")
-        await kept.close()
-        assert all(task.done() for feed in (first, second, third) for task in feed._tasks)
+            books.get("c")
+        assert books.get("a") is first
+        await books.close("")
 
     asyncio.run(use())
 
 
-def test_a_feed_that_is_not_kept_ends_without_subscribers(monkeypatch):
+@pytest.mark.parametrize("has_read", [False, True])
+def test_subscribers_and_callers_hear_of_the_end_of_their_feed(has_read):
+    class Behind(Counted):
+        async def newest(self):
+            return 5 if has_read else await self.go.wait()
+
+    async def use():
+        books, told = SharedFeeds(Behind, most=2), []
+        feed = books.get("a")
+        feed.subscribe("x", lambda events: told.append(events.gap))
+        waiting = asyncio.create_task(feed.catch_up())
+        for _ in range(9):
+            await asyncio.sleep(0)
+        await books.close("another cluster")
+        with pytest.raises(ApiError) as raised:
+            await waiting
+        assert (told, raised.value.detail) == (["another cluster"], "feed a has ended")
+        assert books.get("a") is not feed
+        await books.close("")
+
+    asyncio.run(use())
+
+
+def test_a_feed_ends_without_subscribers(monkeypatch):
     monkeypatch.setattr(feeds, "_LINGER_S", 0)
 
     async def use():
-        kept, books = SharedFeeds(Counted, most=3), SharedFeeds(Counted, most=3, are_kept=False)
-        trades, unused, used = kept.get("a"), books.get("a"), books.get("b")
+        books = SharedFeeds(Counted, most=3)
+        unused, used = books.get("a"), books.get("b")
         used.subscribe("x", print)
         await asyncio.wait(unused._tasks, timeout=10)
-        assert (kept.get("a"), books.get("b")) == (trades, used)
+        assert books.get("b") is used
         assert books.get("a") is not unused
         used.unsubscribe("x", print)
         assert not (await asyncio.wait(used._tasks, timeout=10))[1]
-        await asyncio.gather(kept.close(), books.close())
+        await books.close("")
 
     asyncio.run(use())
 
 
-def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch):
+def test_a_feed_goes_on_while_a_caller_waits_for_it(monkeypatch):
     monkeypatch.setattr(feeds, "_LINGER_S", 0)
 
     async def use():
-        books = SharedFeeds(Counted, most=3, are_kept=False)
+        books = SharedFeeds(Counted, most=3)
         awaited, unused = books.get("a"), books.get("b")
         awaited.now = 5
         waiting = asyncio.create_task(awaited.catch_up())
@@ -155,25 +169,25 @@ def test_a_feed_that_is_not_kept_goes_on_while_a_caller_waits_for_it(monkeypatch
         assert books.get("a") is awaited
         awaited.advance(5)
         await waiting
-        await books.close()
+        await books.close("")
 
     asyncio.run(use())
 
 
-def test_a_feed_that_is_not_kept_stays_longer_if_it_was_slow_to_begin(monkeypatch):
+def test_a_feed_stays_longer_if_it_was_slow_to_begin(monkeypatch):
     monkeypatch.setattr(feeds, "_LINGER_S", 0)
     monkeypatch.setattr(feeds, "_LINGER_FACTOR", 10**6)
     monkeypatch.setattr(feeds, "_TIMEOUT_S", 0.002)
 
     async def use():
-        books = SharedFeeds(Counted, most=3, are_kept=False)
+        books = SharedFeeds(Counted, most=3)
         slow, unused = books.get("a"), books.get("b")
         slow.now = 5
         with pytest.raises(ApiError, match="Timeout"):
             await slow.catch_up()
         books._end_if_unused("a", slow)
         assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
-        await books.close()
+        await books.close("")
 
     asyncio.run(use())
 
@@ -216,21 +230,5 @@ def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
         await asyncio.gather(*(feed.catch_up() for _ in range(3)))
         assert feed.attempts == 2, "once for all who wait"
         await feed.stop()
-
-    asyncio.run(use())
-
-
-def test_a_feed_is_not_stopped_while_it_is_borrowed():
-    async def use():
-        kept = SharedFeeds(Counted, most=2)
-        first, second = kept.get("a"), kept.get("b")
-        first.used_s -= 90
-        second.used_s -= 80
-        async with kept.borrowed("a"):
-            kept.get("c")
-            assert list(kept._feeds) == ["a", "c"]
-        kept.get("d")
-        assert list(kept._feeds) == ["c", "d"]
-        await kept.close()
 
     asyncio.run(use())

@@ -1,83 +1,91 @@
-"""What clients are told when all nodes have forgotten events that the gateway has not read."""
+"""What clients are told when no node keeps events that the gateway has not read."""
 
 import asyncio
 import json
 from types import SimpleNamespace
 
 import pytest
+from kept_trades import START_MS, KeptTrades
 from test_connection import answers_to, finish, subscribing
-from test_market_feeds import MARKET, trade, turns
-from test_market_streams import gateway_of
+from test_market_feeds import feed_of, turns
+from test_market_streams import ask, gateway_of, streams_of
 from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosedError
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.gateways.web import order_records, server
+from matchengine.gateways.web import server
 from matchengine.gateways.web.account_feed import AccountFeed
-from matchengine.gateways.web.market_feeds import TradeFeed
+from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.feed_batches import ReportBatch
+
+GAP = {"gap": True, "sequence": 8, "complete_since": START_MS * 1_000_000}
+NOT_KEPT = "no longer kept, complete since 2027-01-15T08:00:00Z"
 
 
-def reader_of(*responses):
-    """Its feeds have these responses, and count as current before them."""
-
+def batches_of(*responses):
     async def batches(*_symbol, **_after):
         for response in responses:
             yield response
 
-    return SimpleNamespace(
-        account=7,
-        trade_batches=batches,
-        report_batches=batches,
-        depth=lambda *_: asyncio.sleep(0, pb.DepthResponse()),
-        last_report=lambda: asyncio.sleep(0, 0),
-    )
+    return batches
 
 
 def traded(number):
-    return pb.TradesResponse(trades=[trade(number)], sequence=number)
+    return pb.TradesResponse(trades=[pb.Trade(trade_id=number, price="1", quantity="1")], sequence=number)
 
 
 def accepted(number):
-    report = pb.Report(order_id=number, exec_type="0", ord_status="0", leaves_qty="1", cum_qty="0")
-    return pb.ReportsResponse(reports=[report], sequence=number)
+    report = pb.Report(order_id=number, exec_type="0", ord_status="0", side=pb.SIDE_BUY, leaves_qty="1", cum_qty="0")
+    return ReportBatch(pb.ReportsResponse(reports=[report], sequence=number))
 
 
 def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
     async def use():
         gateway, (address,) = gateway_of("ACME"), free_addresses(1)
-        gateway.close = turns
+        gateway.close = gateway.keep_to_cluster = turns
         monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
-        feed = TradeFeed(reader_of(traded(1), pb.TradesResponse(gap=True, sequence=8), traded(9)), MARKET)
-        gateway.trades["ACME"] = feed
+        nodes = KeptTrades()
+        nodes.trade_batches = batches_of(traded(1), pb.TradesResponse(**GAP), traded(9))
+        feed = gateway.trades["ACME"] = feed_of(nodes)
+        feed.advance(0)
         async with (
             server.serving(gateway.settings, server.listen(address)),
-            connect(f"ws://{address}/ws/acme@trade/acme@kline_1m") as client,
+            connect(f"ws://{address}/ws/acme@trade/acme@ticker") as client,
             asyncio.timeout(60),
         ):
             await client.send('{"method": "LIST_SUBSCRIPTIONS"}')
             await client.recv()
             await feed.follow()
             assert json.loads(await client.recv())["t"] == 1
-            with pytest.raises(ConnectionClosedError, match=r"1013 .* feed of trades of ACME has a gap"):
+            with pytest.raises(ConnectionClosedError, match=f"1013 .* feed of trades of ACME: {NOT_KEPT}"):
                 await client.recv()
-        assert (feed.streams, len(feed.trades)) == ([], 2)
+        assert feed.streams == []
 
     asyncio.run(use())
-    assert "ACME has a gap: the nodes have forgotten sequences 2 to 8" in caplog.text
+    assert f"ACME: {NOT_KEPT}" in caplog.text
     assert "Traceback" not in caplog.text
 
 
-def test_a_new_feed_begins_where_the_nodes_remember_without_a_warning(caplog):
-    caplog.set_level("WARNING")
-    asyncio.run(TradeFeed(reader_of(pb.TradesResponse(gap=True, sequence=8)), MARKET).follow())
-    assert not caplog.text
+def test_a_stream_of_candles_is_refused_if_the_present_one_is_not_kept_whole():
+    async def use():
+        gateway, nodes = gateway_of("ACME"), KeptTrades()
+        nodes.trade(0)
+        nodes.complete_since, gateway.history = 4_000_000_000 * 10**9, MarketHistory(nodes)
+        client = streams_of(gateway)
+        await ask(client, "SUBSCRIBE", "acme@kline_1d", "acme@trade")
+        assert (answers_to(client)[0]["error"]["code"], list(client._subscriptions)) == (-1127, ["acme@trade"])
+
+    asyncio.run(use())
 
 
 @pytest.mark.parametrize("in_flight", [0, 1])
 def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
     async def use():
-        feed = AccountFeed(reader_of(accepted(1), pb.ReportsResponse(gap=True, sequence=8), accepted(9)))
+        batches = batches_of(accepted(1), ReportBatch(pb.ReportsResponse(**GAP)), accepted(9))
+        reader = SimpleNamespace(account=7, report_batches=batches, last_report=lambda: asyncio.sleep(0, 0))
+        feed = AccountFeed(reader, "USD")
+        feed.advance(0)
         client, _ = await subscribing(tmp_path, feed)
         await finish(client)
         for _ in range(in_flight):
@@ -88,13 +96,6 @@ def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_p
         told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
         assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
         await client.serve()
-        assert client._socket.closed == (1013, "feed of account 7 has a gap")
+        assert client._socket.closed == (1013, f"feed of account 7: {NOT_KEPT}")
 
     asyncio.run(use())
-
-
-def test_orders_that_may_have_ended_in_gaps_do_not_pile_up(monkeypatch):
-    monkeypatch.setattr(order_records, "MOST_KEPT", 2)
-    feed = AccountFeed(reader_of(*map(accepted, (1, 2, 3)), pb.ReportsResponse(gap=True, sequence=8)))
-    asyncio.run(feed.follow())
-    assert list(feed.journal.orders) == [2, 3]

@@ -13,10 +13,9 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import RequestLimiter, WebLimits, client_at
-from matchengine.gateways.web.market_methods import best_prices, day
+from matchengine.gateways.web.market_methods import best_prices
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.server import listen, serving
-from matchengine.gateways.web.shared_feed import SharedFeeds
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -60,43 +59,6 @@ def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, m
         client = streams_of(gateway)
         await ask(client, "SUBSCRIBE", "m1@trade")
         assert answers_to(client)[0]["error"]["code"] == -1003
-
-    asyncio.run(use())
-
-
-def test_the_day_of_more_markets_than_feeds_displaces_no_feed():
-    followed = set()
-
-    async def depth(_symbol, _levels):
-        return pb.DepthResponse(sequence=1)
-
-    async def trade_batches(symbol, **_options):
-        followed.add(symbol)
-        try:
-            yield pb.TradesResponse(
-                sequence=1, trades=[pb.Trade(trade_id=1, price="2", quantity="3", exchange_time=2**62)]
-            )
-            await asyncio.Event().wait()
-        finally:
-            followed.remove(symbol)
-
-    async def use():
-        gateway = gateway_of(*"ABCDEFGHIJ")
-        gateway.reader.depth, gateway.reader.trade_batches = depth, trade_batches
-        gateway.trades = SharedFeeds(gateway._trade_feed, most=4)
-        await gateway.markets()
-        gateway.trades.get("J").used_s -= 100
-        rows = await day(gateway, Call(Parameters({})))
-        assert ([row["volume"] for row in rows], followed) == (["3"] * 10, {"A", "J"})
-
-    asyncio.run(use())
-
-
-def test_a_market_that_is_delisted_before_its_turn_is_an_unknown_symbol():
-    async def use():
-        with pytest.raises(ApiError, match="Invalid symbol"):
-            async with SharedFeeds(gateway_of()._trade_feed, most=4).borrowed("GONE"):
-                pass
 
     asyncio.run(use())
 

@@ -125,12 +125,12 @@ def make_application(gateway: WebGateway) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(_app: Starlette) -> AsyncIterator[None]:
-        identifying = asyncio.create_task(gateway.cluster.identify())
+        keeping = asyncio.create_task(gateway.keep_to_cluster())
         try:
             yield
         finally:
-            identifying.cancel()
-            await asyncio.wait([identifying])
+            keeping.cancel()
+            await asyncio.wait([keeping])
             await gateway.close()
 
     methods = [

@@ -1,14 +1,12 @@
-"""Candles of a market, added up from its trades.
+"""Candles of a market: their intervals, and the sums of their trades.
 
-Rules of this file.  There is one series each of seconds, minutes and hours, of which all others are made.  Intervals
-without a trade have the price before them and no volume, as at Binance, but there is none before the first trade.
+Rules of this file.  Intervals without a trade have the price before them and no volume, as at Binance, but there is no
+candle before the first trade.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from decimal import Decimal, localcontext
 from itertools import compress
@@ -17,7 +15,8 @@ from typing import Final
 
 import msgspec
 
-from matchengine.gateways.web.numbers import EXACT, ZERO, decimal, plain, total
+from matchengine.gateways.web.numbers import EXACT, ZERO, decimal, milliseconds, plain, total
+from matchengine.v1 import journal_pb2
 from matchengine.v1.exchange_pb2 import SIDE_BUY
 from matchengine.venue.typed_records import TradeRow
 
@@ -28,11 +27,7 @@ DAY_MS: Final = 24 * _HOUR_MS
 _WEEK_MS: Final = 7 * DAY_MS
 #: The epoch was a Thursday, and weeks begin on Mondays.
 _MONDAY_MS: Final = 4 * DAY_MS
-_MONTH: Final = "1M"
-#: An hour of seconds, a week of minutes and a year of hours, if there are trades in each of them.
-_SECONDS: Final = 3600
-_MINUTES: Final = 7 * 24 * 60
-_HOURS: Final = 366 * 24
+MONTH: Final = "1M"
 
 INTERVALS: Final = {
     "1s": SECOND_MS,
@@ -41,13 +36,13 @@ INTERVALS: Final = {
     "1d": DAY_MS,
     "3d": 3 * DAY_MS,
     "1w": _WEEK_MS,
-    _MONTH: 0,
+    MONTH: 0,
 }
 
 
 def interval_start(interval: str, time_ms: int) -> int:
     """When the interval that contains ``time_ms`` began."""
-    if interval == _MONTH:
+    if interval == MONTH:
         day = datetime.fromtimestamp(time_ms / 1000, UTC)
         return int(datetime(day.year, day.month, 1, tzinfo=UTC).timestamp()) * 1000
     length = INTERVALS[interval]
@@ -62,7 +57,23 @@ def next_start(interval: str, start_ms: int) -> int:
     return start_ms + length if length else interval_start(interval, start_ms + 32 * DAY_MS)
 
 
-class Candle(msgspec.Struct):
+def first_start(interval: str, time_ms: int) -> int:
+    """When the first interval begins that does not begin before ``time_ms``."""
+    start = interval_start(interval, time_ms)
+    return start if start == time_ms else next_start(interval, start)
+
+
+def start_of_latest(interval: str, until_ms: int, count: int) -> int:
+    """The start of the first of the last ``count`` intervals up to ``until_ms``; the epoch at the earliest."""
+    start = interval_start(interval, until_ms)
+    if interval != MONTH:
+        return max(0, start - (count - 1) * INTERVALS[interval])
+    for _ in range(count - 1):
+        start = interval_start(interval, max(0, start - 1))
+    return start
+
+
+class Candle(msgspec.Struct, frozen=True, gc=False):
     """Prices and volumes of an interval; ``taker_*`` is what buyers took."""
 
     start_ms: int
@@ -78,22 +89,41 @@ class Candle(msgspec.Struct):
     last_id: int = -1
     trades: int = 0
 
-    def add(self, later: Candle) -> None:
-        """Extend the candle by a later one, which may be a single trade."""
-        self.high = max(self.high, later.high, key=Decimal)
-        self.low = min(self.low, later.low, key=Decimal)
-        self.close = later.close
-        self.volume = total(self.volume, later.volume)
-        self.quote = total(self.quote, later.quote)
-        self.taker_volume = total(self.taker_volume, later.taker_volume)
-        self.taker_quote = total(self.taker_quote, later.taker_quote)
-        self.first_id = later.first_id if self.first_id < 0 else self.first_id
-        self.last_id = max(self.last_id, later.last_id)
-        self.trades += later.trades
+    def joined(self, later: Candle) -> Candle:
+        """The candle with the trades of a later one as well."""
+        if not self.trades:
+            return msgspec.structs.replace(later, start_ms=self.start_ms)
+        return Candle(
+            self.start_ms,
+            self.open,
+            max(self.high, later.high, key=Decimal),
+            min(self.low, later.low, key=Decimal),
+            later.close,
+            total(self.volume, later.volume),
+            total(self.quote, later.quote),
+            total(self.taker_volume, later.taker_volume),
+            total(self.taker_quote, later.taker_quote),
+            self.first_id,
+            later.last_id,
+            self.trades + later.trades,
+        )
+
+
+def flat(start_ms: int, price: str) -> Candle:
+    """A candle without a trade."""
+    return Candle(start_ms, price, price, price, price)
+
+
+def candle_in(found: journal_pb2.Candle) -> Candle:
+    """A candle of the journal."""
+    sums = (found.volume, found.notional, found.taker_buy_volume, found.taker_buy_notional)
+    volume, quote, taker_volume, taker_quote = (Decimal(text or 0) for text in sums)
+    prices, ids = (found.open, found.high, found.low, found.close), (found.first_trade_id, found.last_trade_id)
+    return Candle(milliseconds(found.time), *prices, volume, quote, taker_volume, taker_quote, *ids, found.trades)
 
 
 def candle_of(trades: Sequence[TradeRow]) -> Candle:
-    """A candle of at least one trade, to be added to others."""
+    """A candle of at least one trade, which begins with the first."""
     prices = [decimal(trade.price) for trade in trades]
     volumes = [decimal(trade.quantity) for trade in trades]
     buyer_took = [trade.taker_side == SIDE_BUY for trade in trades]
@@ -103,98 +133,56 @@ def candle_of(trades: Sequence[TradeRow]) -> Candle:
         volume, quote, taker_volume, taker_quote = (sum(values, ZERO) for values in sums)
     first, last = trades[0], trades[-1]
     ends = (first.price, plain(max(prices)), plain(min(prices)), last.price)
-    return Candle(0, *ends, volume, quote, taker_volume, taker_quote, first.trade_id, last.trade_id, len(trades))
+    start_ms, ids = milliseconds(first.exchange_time), (first.trade_id, last.trade_id)
+    return Candle(start_ms, *ends, volume, quote, taker_volume, taker_quote, *ids, len(trades))
 
 
-class Candles:
-    """All candles of a market, as far back as its trades are known."""
+class Window(msgspec.Struct):
+    """The trades from the start of ``candle`` up to the one with ``last_id``, added up."""
 
-    def __init__(self) -> None:
-        self._seconds: deque[Candle] = deque(maxlen=_SECONDS)
-        self._minutes: deque[Candle] = deque(maxlen=_MINUTES)
-        self._hours: deque[Candle] = deque(maxlen=_HOURS)
+    candle: Candle
+    last_id: int
+    last_quantity: str = "0"
 
-    def add(self, time_ms: int, trade: Candle) -> None:
-        """Add the next trade, or several of one second."""
-        for series, length in ((self._seconds, SECOND_MS), (self._minutes, _MINUTE_MS), (self._hours, _HOUR_MS)):
-            start = time_ms // length * length
-            if series and series[-1].start_ms >= start:
-                series[-1].add(trade)
+    def add(self, later: Candle, last_quantity: str) -> None:
+        """Add the next trades."""
+        self.candle = self.candle.joined(later)
+        self.last_id, self.last_quantity = max(self.last_id, later.last_id), last_quantity
+
+
+class Series(msgspec.Struct):
+    """The ``candles`` with trades from ``since_ms`` on, up to the trade with ``last_id``.
+
+    ``before`` is the last price before them, or empty.
+    """
+
+    interval: str
+    since_ms: int
+    before: str
+    last_id: int
+    candles: dict[int, Candle] = {}
+
+    def extend(self, candles: Iterable[Candle]) -> None:
+        """Add the next trades, in candles of which each lies within one interval."""
+        for later in candles:
+            start = interval_start(self.interval, later.start_ms)
+            if start < self.since_ms:
+                self.before = later.close
             else:
-                series.append(msgspec.structs.replace(trade, start_ms=start))
+                self.candles[start] = self.candles.get(start, flat(start, "")).joined(later)
+            self.last_id = max(self.last_id, later.last_id)
 
-    def _series_for(self, interval: str) -> deque[Candle]:
-        length = INTERVALS[interval]
-        if length == SECOND_MS:
-            return self._seconds
-        return self._minutes if 0 < length < _HOUR_MS else self._hours
-
-    def current(self, interval: str, time_ms: int) -> Candle | None:
-        """The candle that contains ``time_ms``; None before the first trade."""
-        start = interval_start(interval, time_ms)
-        return next(iter(self.range(interval, start, start, 1)), None)
-
-    def range(self, interval: str, since_ms: int, until_ms: int, limit: int) -> list[Candle]:
-        """The first ``limit`` candles that begin between the two times, both included."""
-        series = self._series_for(interval)
-        # There may be no date for a time that is far away.
-        if not series or since_ms > until_ms:
-            return []
-        start = interval_start(interval, max(since_ms, series[0].start_ms))
-        start = start if start >= since_ms else next_start(interval, start)
-        before = _close_before(series, start)
-        merged = _merged(series, interval, start)
-        coming = next(merged, None)
+    def first(self, limit: int, until_ms: int) -> list[Candle]:
+        """The first ``limit`` candles that begin up to ``until_ms``, also those without trades."""
+        start, price = self.since_ms if self.before else next(iter(self.candles), until_ms + 1), self.before
         found: list[Candle] = []
         while start <= until_ms and len(found) < limit:
-            if coming is not None and coming.start_ms == start:
-                found.append(coming)
-                coming = next(merged, None)
-            else:
-                found.append(Candle(start, before, before, before, before))
-            before = found[-1].close
-            start = next_start(interval, start)
+            found.append(self.candles.get(start) or flat(start, price))
+            start, price = next_start(self.interval, start), found[-1].close
         return found
 
-    def latest(self, interval: str, until_ms: int, limit: int) -> list[Candle]:
-        """The last ``limit`` candles that begin up to ``until_ms``."""
-        since = interval_start(interval, until_ms)
-        for _ in range(limit - 1):
-            since = interval_start(interval, since - 1)
-        return self.range(interval, since, until_ms, limit)
-
-    def since(self, time_ms: int) -> Candle | None:
-        """All trades since a time as one candle; None without a trade."""
-        whole: Candle | None = None
-        for candle in _from(self._minutes, time_ms):
-            if whole is None:
-                whole = msgspec.structs.replace(candle)
-            else:
-                whole.add(candle)
-        return whole
-
-
-def _from(series: deque[Candle], since_ms: int) -> Iterator[Candle]:
-    first = bisect_left(series, since_ms, key=lambda candle: candle.start_ms)
-    return (series[place] for place in range(first, len(series)))
-
-
-def _merged(series: deque[Candle], interval: str, since_ms: int) -> Iterator[Candle]:
-    """The candles of the series from a time on, added up to those of the interval."""
-    merged: Candle | None = None
-    for candle in _from(series, since_ms):
-        start = interval_start(interval, candle.start_ms)
-        if merged is not None and merged.start_ms == start:
-            merged.add(candle)
-            continue
-        if merged is not None:
-            yield merged
-        merged = msgspec.structs.replace(candle, start_ms=start)
-    if merged is not None:
-        yield merged
-
-
-def _close_before(series: deque[Candle], time_ms: int) -> str:
-    """The last price before a time, or ``""``."""
-    place = bisect_left(series, time_ms, key=lambda candle: candle.start_ms)
-    return series[place - 1].close if place else ""
+    def drop_ended(self, now_ms: int) -> None:
+        """Begin with the interval that contains ``now_ms``."""
+        self.since_ms = max(self.since_ms, interval_start(self.interval, now_ms))
+        for start in [start for start in self.candles if start < self.since_ms]:
+            self.before = self.candles.pop(start).close

@@ -18,7 +18,7 @@ from matchengine.gateways.web.order_session import has_keys
 from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.cluster_check import learn_cluster
+from matchengine.replication.client.cluster_check import learn_cluster, successor_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
 from matchengine.v1.exchange_pb2 import TotalsRequest
@@ -79,6 +79,14 @@ class ClusterWatch:
                 logger.warning("%(trouble)s", {"trouble": trouble})
             told = trouble
             await asyncio.sleep(_PAUSE_S)
+
+    async def wait_for_successor(self) -> str:
+        """The identity of the cluster that replaces the gateway's, as soon as there is one."""
+        while True:
+            await asyncio.sleep(_PAUSE_S)
+            if successor := await successor_of(self._addresses, self._channels):
+                self._leaders.clear()
+                return successor
 
     def subscribe(self, subscriber: Subscriber) -> None:
         """Tell ``subscriber`` the nodes after each look at them."""

@@ -25,6 +25,8 @@ _SENDS_PER_TURN: Final = 32
 _REQUESTS: Final = msgspec.json.Decoder(dict[str, Any], float_hook=str)
 #: For clients that find no room or no cluster, or have missed events.
 TRY_LATER: Final = 1013
+#: What a closing frame has room for.
+_MOST_REASON_BYTES: Final = 123
 
 
 class Backlog:
@@ -96,7 +98,7 @@ class WebConnection(ABC):
     def close(self, reason: str) -> None:
         """Send what waits and nothing more, and tell the client to connect again."""
         if not self._has_ended:
-            self._has_ended, self._close_reason = True, reason
+            self._has_ended, self._close_reason = True, reason.encode()[:_MOST_REASON_BYTES].decode(errors="ignore")
             self._has_news.set()
 
     def drop(self) -> None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
+from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.account_feed import AccountFeed
 from matchengine.gateways.web.api_errors import BAD_SYMBOL, ApiError, wrong
 from matchengine.gateways.web.call import Call
@@ -15,14 +17,18 @@ from matchengine.gateways.web.connection import Backlog
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
+from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.markets import Market, market_of
 from matchengine.gateways.web.order_session import OrderSession
-from matchengine.gateways.web.shared_feed import SharedFeeds
+from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeeds
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
+from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
+from matchengine.venue.client.reader import ExchangeReader
 
-#: Feeds of each kind.  An account may have tens of thousands of orders and fills in memory, a market as many trades.
+logger = logging.getLogger(__name__)
+
+#: Feeds of each kind.  Each is one of the calls that a node allows a connection.
 _MOST_FEEDS: Final = 256
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0
@@ -48,14 +54,18 @@ class WebGateway:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        # One for all connections, also for later ones: the gateway keeps to the cluster that has answered first.
-        cluster = ClusterIdentity()
-        self._new_reader = partial(ExchangeReader, settings.addresses, tls=settings.tls, cluster=cluster)
-        self.reader = self._new_reader(max_unread_bytes=GATEWAY_UNREAD_BYTES)
+        # One for all connections, also for later ones.
+        self._identity = cluster = ClusterIdentity()
+        new_reader = partial(
+            ExchangeReader, settings.addresses, tls=settings.tls, max_unread_bytes=GATEWAY_UNREAD_BYTES, cluster=cluster
+        )
+        # Accounts have connections of their own, so that the public cannot take all calls that nodes allow on one.
+        self.reader, self._accounts_reader = new_reader(), new_reader()
+        self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
-        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS, are_kept=False)
+        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
         self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
         self.backlog = Backlog()
         self.limiter = RequestLimiter(settings.limits)
@@ -64,14 +74,17 @@ class WebGateway:
         self._looked_s = -_LOOK_AGAIN_S
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return TradeFeed(self.reader, self._known(symbol))
+        return TradeFeed(self.reader, self.history, symbol)
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return BookFeed(self.reader, symbol)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
-        account, trader = owner
-        return AccountFeed(self._new_reader(account=account, trader=trader, max_unread_bytes=GATEWAY_UNREAD_BYTES))
+        return AccountFeed(self._accounts_reader.for_account(*owner), self.settings.quote)
+
+    def reader_of(self, call: Call) -> ExchangeReader:
+        """The reader of a signed call's account."""
+        return self._accounts_reader.for_account(call.account, call.trader)
 
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
@@ -79,9 +92,41 @@ class WebGateway:
 
     async def close(self) -> None:
         """End all feeds, and close all connections to the cluster."""
-        await asyncio.gather(self.trades.close(), self.books.close(), self.accounts.close(), self.cluster.close())
+        await self._leave_cluster("the gateway stops")
+        await asyncio.gather(self.cluster.close(), self.reader.close(), self._accounts_reader.close())
+
+    async def _leave_cluster(self, reason: str) -> None:
+        await asyncio.gather(self.trades.close(reason), self.books.close(reason), self.accounts.close(reason))
         await self.orders.close()
-        await self.reader.close()
+
+    async def keep_to_cluster(self) -> None:
+        """Keep to the cluster that answers first, and then to each that replaces it, until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._check_journal())
+            await self.cluster.identify()
+            while True:
+                successor = await self.cluster.wait_for_successor()
+                logger.warning(
+                    "cluster %(new)s has replaced cluster %(old)s, and the gateway begins again there",
+                    {"new": successor, "old": self._identity.id},
+                )
+                # First: in the new cluster, the sequences of feeds and the id of the session mean something else.
+                await self._leave_cluster(ANOTHER_CLUSTER)
+                self._identity.id = successor
+                self._markets, self._looked_s = {}, -_LOOK_AGAIN_S
+                self.history.forget()
+
+    async def _check_journal(self) -> None:
+        """Log an error as soon as nodes answer, if they have no journal."""
+        while True:
+            try:
+                await self.reader.journal_status()
+            except RefusedError as error:
+                logger.error("orders, fills and candles cannot be read: %(why)s", {"why": error})  # noqa: TRY400
+            except MatchEngineError:
+                await asyncio.sleep(_LOOK_AGAIN_S)
+                continue
+            return
 
     # --- markets ---------------------------------------------------------------------------
 
@@ -97,9 +142,6 @@ class WebGateway:
         """The market with this symbol; ApiError if there is none."""
         if symbol not in self._markets and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
             await self.markets()
-        return self._known(symbol)
-
-    def _known(self, symbol: str) -> Market:
         if symbol not in self._markets:
             raise _not_listed(symbol)
         return self._markets[symbol]

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from matchengine.gateways.web.candles import Candle, next_start
-from matchengine.gateways.web.numbers import NS_IN_MS, ZERO, amount, milliseconds, plain, ratio, total
+from matchengine.gateways.web.candles import Candle, Window, next_start
+from matchengine.gateways.web.numbers import NS_IN_MS, amount, milliseconds, milliseconds_up, plain, ratio, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import TradeRow
 
 #: Price and quantity.
 Pairs = list[tuple[str, str]]
+#: Of a feed, or of a query.
+AnyTrade: TypeAlias = TradeRow | pb.Trade
 
 #: The quantity of a level that is gone.  python-binance keeps a level in its book unless it has exactly this text.
 _GONE: Final = "0.00000000"
@@ -53,12 +55,12 @@ def best_prices_event(sequence: int, row: dict[str, Any]) -> dict[str, Any]:
     return {"u": sequence, **{names[name]: value for name, value in row.items()}}
 
 
-def buyer_made(trade: TradeRow) -> bool:
+def buyer_made(trade: AnyTrade) -> bool:
     """Whether the buyer's order was in the book; in an auction, both were."""
     return trade.taker_side != pb.SIDE_BUY
 
 
-def trade_row(trade: TradeRow) -> dict[str, Any]:
+def trade_row(trade: AnyTrade) -> dict[str, Any]:
     """A row of ``trades``."""
     return {
         "id": trade.trade_id,
@@ -71,7 +73,7 @@ def trade_row(trade: TradeRow) -> dict[str, Any]:
     }
 
 
-def aggregate_row(trade: TradeRow) -> dict[str, Any]:
+def aggregate_row(trade: AnyTrade) -> dict[str, Any]:
     """A row of ``aggTrades``; each has one trade."""
     return {
         "a": trade.trade_id,
@@ -123,9 +125,10 @@ def trade_events(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> Iterat
     )
 
 
-def last_trades_event(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> dict[str, Any]:
-    """The latest trades as one event."""
-    return {"e": "lastTrades", "E": now_ms, "s": symbol, "trades": [trade_row(trade) for trade in trades]}
+def last_trades_event(symbol: str, trades: Iterable[AnyTrade], complete_since: int, now_ms: int) -> dict[str, Any]:
+    """The latest trades as one event; ``complete_since`` is 0 unless some of them are no longer kept."""
+    lacking = {"completeSince": milliseconds_up(complete_since)} if complete_since else {}
+    return {"e": "lastTrades", "E": now_ms, "s": symbol, "trades": [trade_row(trade) for trade in trades], **lacking}
 
 
 def aggregate_event(symbol: str, trade: TradeRow, now_ms: int) -> dict[str, Any]:
@@ -176,12 +179,9 @@ def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dic
     return {"e": "kline", "E": now_ms, "s": symbol, "k": content}
 
 
-def day_row(
-    day: Candle | None, last: TradeRow | None, best: dict[str, Any], since_ms: int, now_ms: int
-) -> dict[str, Any]:
-    """A row of ``ticker/24hr`` with the ``last`` trade; without one in this time, its prices are 0."""
-    last_quantity = last.quantity if day and last else "0"
-    day = day or Candle(since_ms, "0", "0", "0", "0")
+def day_row(symbol: str, window: Window, book: pb.DepthResponse, now_ms: int) -> dict[str, Any]:
+    """A row of ``ticker/24hr``."""
+    day, best = window.candle, best_prices(symbol, pairs(book.bids), pairs(book.asks))
     change = total(Decimal(day.close), -Decimal(day.open))
     return {
         **best,
@@ -190,13 +190,13 @@ def day_row(
         "weightedAvgPrice": ratio(day.quote, day.volume, 8),
         "prevClosePrice": day.open,
         "lastPrice": day.close,
-        "lastQty": last_quantity,
+        "lastQty": window.last_quantity,
         "openPrice": day.open,
         "highPrice": day.high,
         "lowPrice": day.low,
         "volume": plain(day.volume),
         "quoteVolume": plain(day.quote),
-        "openTime": since_ms,
+        "openTime": day.start_ms,
         "closeTime": now_ms,
         "firstId": day.first_id,
         "lastId": day.last_id,
@@ -239,8 +239,6 @@ def short_day_event(row: dict[str, Any], now_ms: int) -> dict[str, Any]:
     return {"e": "24hrMiniTicker", "E": now_ms, **{name: day_event(row, now_ms)[name] for name in "scohlvq"}}
 
 
-def average(trades: Sequence[Candle]) -> str:
-    """The mean price of some candles, or the last one before them if nothing was traded."""
-    if trades and not any(candle.trades for candle in trades):
-        return trades[-1].close
-    return ratio(total(ZERO, *(c.quote for c in trades)), total(ZERO, *(c.volume for c in trades)), 8)
+def average(candle: Candle) -> str:
+    """The mean price of a candle, or the last one before it if nothing was traded."""
+    return ratio(candle.quote, candle.volume, 8) if candle.trades else candle.close

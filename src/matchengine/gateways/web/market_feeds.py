@@ -1,4 +1,4 @@
-"""The trades and the book of a market, followed for streams, candles and lists of trades."""
+"""The trades and the book of a market, followed for streams."""
 
 from __future__ import annotations
 
@@ -6,31 +6,30 @@ import asyncio
 import time
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import aclosing
-from itertools import islice
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import aclosing, suppress
 from operator import attrgetter
 from typing import Any, Final
 
+from matchengine.errors import GapError
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web.candles import DAY_MS, SECOND_MS, Candles, candle_of, next_start
-from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
+from matchengine.gateways.web.candles import DAY_MS, Candle, Series, Window, candle_of, first_start, interval_start
+from matchengine.gateways.web.market_history import MarketHistory
+from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.live_books import LiveBook
+from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import TradeRow
 
-#: Trades that are kept for lists of them.
-MOST_TRADES: Final = 10_000
-#: Those in an event of ``lastTrades``.
+#: The trades in an event of ``lastTrades``.
 _LAST_TRADES: Final = 30
 #: Streams of books and ``lastTrades`` have at most one event in this time; what changes meanwhile comes with the next.
 _PAUSE_S: Final = 0.1
 _TICK_S: Final = 1.0
 _SECOND_NS: Final = 1_000_000_000
-#: Candles of an interval that are told at once, after a time without any.
-_MOST_CANDLES: Final = 100
+#: After an interruption, the candles that have ended in this time are still told.
+_MOST_LATE_MS: Final = 100_000
+_MOST_CANDLES: Final = 1000
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"
 _TICKERS: Final = frozenset(("ticker", "miniTicker"))
@@ -43,33 +42,95 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def _by_second(trades: list[TradeRow]) -> Iterator[tuple[int, list[TradeRow]]]:
-    """Each second of the exchange's time, which never goes back, with its trades."""
+def start_of_day(time_ms: int) -> int:
+    """Where the 24 hours of a ticker begin: at a whole minute, so that all tickers of a minute share a query."""
+    return first_start("1m", time_ms - DAY_MS)
+
+
+def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
+    return trades[bisect_right(trades, last_id, key=attrgetter("trade_id")) :]
+
+
+def _by_second(trades: list[TradeRow]) -> Iterator[list[TradeRow]]:
+    """The trades of each second of the exchange's time, which never goes back."""
     start = 0
     while start < len(trades):
         second = trades[start].exchange_time // _SECOND_NS
         end = bisect_left(trades, (second + 1) * _SECOND_NS, start, key=attrgetter("exchange_time"))
-        yield second, trades[start:end]
+        yield trades[start:end]
         start = end
 
 
+class _LiveSums:
+    """The present candles and the last 24 hours of a market, for its streams.
+
+    Each begins from a query, which has all trades that the feed has sent before, and perhaps some that it has not.
+    Trades wait here until :meth:`add_trades`, which is not called during a query, and count if their ids are new to it.
+    """
+
+    def __init__(self, history: MarketHistory, symbol: str) -> None:
+        self.series: dict[str, Series] = {}
+        self.day: Window | None = None
+        self._history = history
+        self._symbol = symbol
+        self._day_ms = 0
+        self._waiting: list[tuple[Candle, list[TradeRow]]] = []
+
+    def take(self, trades: list[TradeRow]) -> None:
+        """Keep the next trades of the feed."""
+        self._waiting += ((candle_of(together), together) for together in _by_second(trades))
+
+    async def keep_series(self, intervals: Iterable[str], told_ms: int) -> None:
+        """Have series of just these intervals; a new one begins with the candle that contains ``told_ms``."""
+        known, self.series = self.series, {}
+        for interval in intervals:
+            # A candle that is not kept whole is not told.
+            with suppress(GapError):
+                self.series[interval] = known.get(interval) or await self._history.series(
+                    self._symbol, interval, interval_start(interval, told_ms), now_ms() + DAY_MS, _MOST_CANDLES
+                )
+
+    async def keep_day(self, now: int) -> None:
+        """Have the 24 hours up to ``now``."""
+        if self.day is None or self._day_ms != start_of_day(now):
+            self._day_ms = start_of_day(now)
+            self.day = await self._history.window(self._symbol, self._day_ms)
+
+    def add_trades(self) -> None:
+        """Add the trades that wait."""
+        for series in self.series.values():
+            series.extend(candle for candle, _ in self._new(series.last_id))
+        if self.day is not None:
+            for candle, trades in self._new(self.day.last_id):
+                self.day.add(candle, trades[-1].quantity)
+        self._waiting.clear()
+
+    def _new(self, last_id: int) -> Iterator[tuple[Candle, list[TradeRow]]]:
+        for candle, trades in self._waiting:
+            if candle.last_id > last_id:
+                yield candle if candle.first_id > last_id else candle_of(_after(last_id, trades)), trades
+
+
 class TradeFeed(SharedFeed):
-    """The latest trades of a market, and its candles.
+    """The trades of a market from now on.
 
     Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.
     """
 
-    def __init__(self, reader: ExchangeReader, market: Market) -> None:
-        super().__init__()
-        self.market = market
-        self.trades: deque[TradeRow] = deque(maxlen=MOST_TRADES)
-        self.candles = Candles()
+    def __init__(self, reader: ExchangeReader, history: MarketHistory, symbol: str) -> None:
+        super().__init__(NOT_BEGUN)
+        self.symbol = symbol
         self._reader = reader
+        self._history = history
+        self._last_trades: deque[answers.AnyTrade] = deque(maxlen=_LAST_TRADES)
+        self._complete_since = 0
+        #: While a stream needs them.
+        self._sums: _LiveSums | None = None
         self._told_ms = now_ms()
         self._news = asyncio.Event()
 
     def __str__(self) -> str:
-        return f"feed of trades of {self.market.symbol}"
+        return f"feed of trades of {self.symbol}"
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
         """See :class:`SharedFeed`."""
@@ -77,28 +138,42 @@ class TradeFeed(SharedFeed):
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`."""
-        return (await self._reader.depth(self.market.symbol, 1)).sequence
+        return (await self._reader.depth(self.symbol, 1)).sequence
 
     async def follow(self) -> None:
         """See :class:`SharedFeed`."""
-        async with aclosing(self._reader.trade_batches(self.market.symbol, after=self.sequence)) as batches:
+        if self.sequence == NOT_BEGUN:
+            await self._begin()
+        async with aclosing(self._reader.trade_batches(self.symbol, after=self.sequence)) as batches:
             async for batch in batches:
                 if batch.gap:
-                    self.tell_gap(batch.sequence)
-                # Trades come again if all nodes were lost before the rest of their batch.
-                last_id = self.trades[-1].trade_id if self.trades else 0
-                self._add(batch.trades[bisect_right(batch.trades, last_id, key=attrgetter("trade_id")) :])
+                    self.tell_gap(batch.complete_since)
+                    self._last_trades.clear()
+                    self._sums, self._complete_since = None, batch.complete_since
+                # Trades come again if the first query had them, or if all nodes were lost before the rest of a batch.
+                self._add(_after(self._last_trades[-1].trade_id if self._last_trades else 0, batch.trades))
                 if not batch.more:
                     self.advance(batch.sequence)
+
+    async def _begin(self) -> None:
+        sequence = await self.newest()
+        try:
+            page = await self._reader.past_trades(self.symbol, limit=_LAST_TRADES, newest=True)
+        except GapError as error:
+            self._complete_since = error.complete_since
+        else:
+            self._last_trades.extend(page.trades)
+            self._complete_since = page.complete_since
+        self.advance(sequence)
 
     def _add(self, trades: list[TradeRow]) -> None:
         if not trades:
             return
-        self.trades.extend(trades)
+        self._last_trades.extend(trades)
         self._news.set()
-        for second, together in _by_second(trades):
-            self.candles.add(second * SECOND_MS, candle_of(together))
-        symbol, now = self.market.symbol, now_ms()
+        if self._sums is not None:
+            self._sums.take(trades)
+        symbol, now = self.symbol, now_ms()
         self.publish_all("trade", answers.trade_events(symbol, trades, now))
         self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))
 
@@ -106,57 +181,52 @@ class TradeFeed(SharedFeed):
         """See :class:`SharedFeed`.  The last trades are told at once: the next one may be hours away."""
         super().subscribe(stream, subscriber)
         if stream == "lastTrades":
-            subscriber(StreamEvents([self._last_trades()]))
+            subscriber(StreamEvents([self._last_trades_event()]))
 
     async def _tell_last(self) -> None:
         while await self._news.wait():
             self._news.clear()
-            self.publish("lastTrades", self._last_trades)
+            self.publish("lastTrades", self._last_trades_event)
             await asyncio.sleep(_PAUSE_S)
 
-    def _last_trades(self) -> dict[str, Any]:
-        newest_first = list(islice(reversed(self.trades), _LAST_TRADES))
-        return answers.last_trades_event(self.market.symbol, reversed(newest_first), now_ms())
+    def _last_trades_event(self) -> dict[str, Any]:
+        complete_since = self._complete_since if len(self._last_trades) < _LAST_TRADES else 0
+        return answers.last_trades_event(self.symbol, self._last_trades, complete_since, now_ms())
 
     async def _tick(self) -> None:
-        while True:
-            await asyncio.sleep(_TICK_S)
-            now = now_ms()
-            has_candles = any(stream.startswith(KLINE) for stream in self.streams)
-            if has_candles or not _TICKERS.isdisjoint(self.streams):
-                found = await self._reader.depth(self.market.symbol, 1)
-                self._tell_tickers(found, now)
-                if has_candles:
-                    # They are told as complete only once, and trades from before their end may still be on their way.
-                    await self.reach(found.sequence)
-            self._tell_candles(now)
+        try:
+            while True:
+                await asyncio.sleep(_TICK_S)
+                await self._tell_sums(now := now_ms())
+                self._told_ms = now
+        finally:
+            # Trades would pile up while the nodes answer no query.
+            self._sums = None
 
-    def _tell_tickers(self, found: pb.DepthResponse, now: int) -> None:
-        if not _TICKERS.isdisjoint(self.streams):
-            row = self._day(found)
+    async def _tell_sums(self, now: int) -> None:
+        """Tell the tickers, the candles of now, and once more those that have ended since the last time."""
+        intervals = [stream.removeprefix(KLINE) for stream in self.streams if stream.startswith(KLINE)]
+        has_tickers = not _TICKERS.isdisjoint(self.streams)
+        if not (intervals or has_tickers):
+            self._sums = None
+            return
+        sums = self._sums = self._sums or _LiveSums(self._history, self.symbol)
+        await sums.keep_series(intervals, max(self._told_ms, now - _MOST_LATE_MS))
+        if has_tickers:
+            await sums.keep_day(now)
+        book = await self._reader.depth(self.symbol, 1)
+        if intervals:
+            # Candles are told as complete only once, and trades from before their end may still be on their way.
+            await self.reach(book.sequence)
+        sums.add_trades()
+        if has_tickers and sums.day is not None:
+            row = answers.day_row(self.symbol, sums.day, book, now)
             self.publish("ticker", answers.day_event, row, now)
             self.publish("miniTicker", answers.short_day_event, row, now)
-
-    def _tell_candles(self, now: int) -> None:
-        """Tell the candles of now, and once more those that have ended since the last time."""
-        intervals = [stream.removeprefix(KLINE) for stream in self.streams if stream.startswith(KLINE)]
-        begun = min((now - self._told_ms) // SECOND_MS + 2, _MOST_CANDLES)
-        for interval in intervals:
-            for candle in self.candles.latest(interval, now, begun):
-                if next_start(interval, candle.start_ms) > self._told_ms:
-                    self.publish(KLINE + interval, answers.candle_event, self.market.symbol, candle, interval, now)
-        self._told_ms = now
-
-    async def day(self) -> dict[str, Any]:
-        """The last 24 hours and the best prices."""
-        return self._day(await self._reader.depth(self.market.symbol, 1))
-
-    def _day(self, found: pb.DepthResponse) -> dict[str, Any]:
-        symbol, now = self.market.symbol, now_ms()
-        best = answers.best_prices(symbol, answers.pairs(found.bids), answers.pairs(found.asks))
-        since = now - DAY_MS
-        last = self.trades[-1] if self.trades else None
-        return answers.day_row(self.candles.since(since), last, best, since, now)
+        for interval, series in sums.series.items():
+            for candle in series.first(_MOST_CANDLES, now):
+                self.publish(KLINE + interval, answers.candle_event, self.symbol, candle, interval, now)
+            series.drop_ended(now)
 
 
 class BookFeed(SharedFeed):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -11,16 +11,15 @@ from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web import markets
 from matchengine.gateways.web.api_errors import ApiError, missing
 from matchengine.gateways.web.call import Call
-from matchengine.gateways.web.candles import INTERVALS
+from matchengine.gateways.web.candles import INTERVALS, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import TradeFeed, now_ms
+from matchengine.gateways.web.market_feeds import now_ms, start_of_day
 from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.numbers import milliseconds
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, read_rows
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.venue.typed_records import TradeRow
+from matchengine.v1 import exchange_pb2 as pb
 
 _MOST_LEVELS: Final = 1000
-_MOST_ROWS: Final = 1000
 _AVERAGE_MINUTES: Final = 5
 
 
@@ -50,7 +49,7 @@ async def _several(gateway: WebGateway, parameters: Parameters) -> list[Market]:
         names = msgspec.json.decode(parameters.text("symbols"), type=list[str])
     except msgspec.DecodeError:
         raise missing("symbols") from None
-    return [await gateway.market(name) for name in names[:_MOST_ROWS]]
+    return [await gateway.market(name) for name in names[:MOST_ROWS]]
 
 
 async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -70,21 +69,11 @@ async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
 # --- trades --------------------------------------------------------------------------------
 
 
-async def _traded(gateway: WebGateway, symbol: str) -> TradeFeed:
-    """The feed with all trades of a market up to now."""
-    feed = gateway.trades.get((await gateway.market(symbol)).symbol)
-    await feed.catch_up()
-    return feed
-
-
-async def _some_trades(gateway: WebGateway, parameters: Parameters) -> list[TradeRow]:
+async def _some_trades(gateway: WebGateway, parameters: Parameters) -> list[pb.Trade]:
     """The trades from an id or a time on, or the latest ones."""
-    found: Iterable[TradeRow] = (await _traded(gateway, parameters.text("symbol"))).trades
-    limit = parameters.limit(500, _MOST_ROWS)
-    first, since = parameters.number("fromId", 0), parameters.number("startTime", 0)
-    until = parameters.number("endTime", 2**62)
-    chosen = [t for t in found if t.trade_id >= first and since <= milliseconds(t.exchange_time) <= until]
-    return chosen[:limit] if first or since else chosen[-limit:]
+    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
+    query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
+    return await read_rows(query, lambda page: page.trades, parameters, first)
 
 
 async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
@@ -103,20 +92,22 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
     interval = parameters.text("interval")
     if interval not in INTERVALS:
         raise ApiError(-1120, "Invalid interval.")
-    limit, until = parameters.limit(500, _MOST_ROWS), min(parameters.number("endTime", 2**62), now_ms())
-    series = (await _traded(gateway, parameters.text("symbol"))).candles
-    if parameters.has("startTime"):
-        found = series.range(interval, parameters.number("startTime"), until, limit)
-    else:
-        found = series.latest(interval, until, limit)
-    return [answers.candle_row(candle, interval) for candle in found]
+    limit, until = parameters.limit(DEFAULT_ROWS, MOST_ROWS), min(parameters.number("endTime", 2**62), now_ms())
+    symbol = (await gateway.market(parameters.text("symbol"))).symbol
+    since = parameters.number("startTime", start_of_latest(interval, until, limit))
+    if since > until:
+        return []
+    # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
+    read = gateway.history.series if parameters.number("startTime", 0) else gateway.history.kept_series
+    series = await read(symbol, interval, since, until, limit)
+    return [answers.candle_row(candle, interval) for candle in series.first(limit, until)]
 
 
 async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The mean price of the last minutes."""
-    feed = await _traded(gateway, call.parameters.text("symbol"))
-    price = answers.average(feed.candles.latest("1m", now_ms(), _AVERAGE_MINUTES))
-    return {"mins": _AVERAGE_MINUTES, "price": price, "closeTime": now_ms()}
+    symbol = (await gateway.market(call.parameters.text("symbol"))).symbol
+    window = await gateway.history.window(symbol, start_of_latest("1m", now_ms(), _AVERAGE_MINUTES))
+    return {"mins": _AVERAGE_MINUTES, "price": answers.average(window.candle), "closeTime": now_ms()}
 
 
 # --- tickers -------------------------------------------------------------------------------
@@ -124,16 +115,14 @@ async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def day(gateway: WebGateway, call: Call) -> Any:
     """The last 24 hours of one market, or of several."""
-    chosen, is_single = await _chosen(gateway, call)
-    if is_single:
-        return await (await _traded(gateway, chosen[0].symbol)).day()
 
     async def read(symbol: str) -> dict[str, Any]:
-        async with gateway.trades.borrowed(symbol) as feed:
-            await feed.catch_up()
-            return await feed.day()
+        window = await gateway.history.window(symbol, start_of_day(now_ms()))
+        return answers.day_row(symbol, window, await gateway.reader.depth(symbol, 1), now_ms())
 
-    return await gateway.read_each(chosen, read)
+    chosen, is_single = await _chosen(gateway, call)
+    rows = await gateway.read_each(chosen, read)
+    return rows[0] if is_single else rows
 
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:

@@ -10,10 +10,12 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from starlette.websockets import WebSocket
 
-from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.errors import GapError, MatchEngineError, RefusedError
 from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.market_feeds import KLINE, now_ms
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
 from matchengine.gateways.web.stream_names import Source, parse_stream
@@ -71,8 +73,9 @@ class MarketStreams(WebConnection):
             self.tell({"result": result, "id": request.get("id")})
 
     def _tell_error(self, error: ApiError | MatchEngineError, name: object) -> None:
-        code = error.code if isinstance(error, ApiError) else 1
-        told = ApiError(code, str(error), detail=api_error_of(error).detail)
+        told = api_error_of(error)
+        if not isinstance(error, ApiError | GapError):
+            told = ApiError(1, str(error), detail=told.detail)
         self.tell({"error": told.body(), "id": name})
 
     async def _execute(self, method: str, names: Any) -> Any:
@@ -112,6 +115,10 @@ class MarketStreams(WebConnection):
             raise ApiError(2, f"Invalid request: a connection has at most {_MOST_STREAMS} streams")
         wanted = parse_stream(name)
         symbol = (await self._gateway.market_of_stream(wanted.symbol)).symbol
+        if wanted.stream.startswith(KLINE):
+            # The client has to hear of it if the present candle is not kept whole.
+            interval, now = wanted.stream.removeprefix(KLINE), now_ms()
+            await self._gateway.history.series(symbol, interval, interval_start(interval, now), now, 1)
         feed: SharedFeed = (
             self._gateway.books.get(symbol) if wanted.source is Source.BOOK else self._gateway.trades.get(symbol)
         )

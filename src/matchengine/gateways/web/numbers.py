@@ -20,9 +20,9 @@ def decimal(text: str) -> Decimal:
     return Decimal(text)
 
 
-def amount(price: str, quantity: str, before: Decimal = ZERO) -> Decimal:
-    """``before`` plus price times quantity, exactly."""
-    return EXACT.add(before, EXACT.multiply(Decimal(price), Decimal(quantity)))
+def amount(price: str, quantity: str) -> Decimal:
+    """Price times quantity, exactly."""
+    return EXACT.multiply(Decimal(price), Decimal(quantity))
 
 
 def total(*values: Decimal) -> Decimal:
@@ -43,3 +43,8 @@ def ratio(dividend: Decimal, divisor: Decimal, decimals: int) -> str:
 def milliseconds(time_ns: int) -> int:
     """The exchange's time as clients of Binance expect it."""
     return time_ns // NS_IN_MS
+
+
+def milliseconds_up(time_ns: int) -> int:
+    """The first millisecond that does not begin before a time."""
+    return -(-time_ns // NS_IN_MS)

@@ -1,17 +1,48 @@
-"""Orders and fills as JSON, in answers and in the user data stream."""
+"""Orders and fills as JSON, in answers and in the user data stream.  Each is made of one full report."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
 from matchengine.gateways.web.api_errors import ApiError
-from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.numbers import ZERO, amount, milliseconds, plain
-from matchengine.gateways.web.order_records import Fill, Order
+from matchengine.gateways.web.markets import assets_of
+from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
+from matchengine.gateways.web.order_requests import SELF_TRADES, TIMES_IN_FORCE
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import AnyReport
 
+_SIDES: Final[dict[int, str]] = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
+_TYPES: Final[dict[int, str]] = {
+    pb.ORD_TYPE_MARKET: "MARKET",
+    pb.ORD_TYPE_LIMIT: "LIMIT",
+    pb.ORD_TYPE_STOP: "STOP_LOSS",
+    pb.ORD_TYPE_STOP_LIMIT: "STOP_LOSS_LIMIT",
+}
+_TIMES_IN_FORCE: Final[dict[int, str]] = {value: name for name, value in TIMES_IN_FORCE.items()}
+_SELF_TRADES: Final[dict[int, str]] = {value: name for name, value in SELF_TRADES.items()}
+_STATUSES: Final = {
+    "0": "NEW",
+    "1": "PARTIALLY_FILLED",
+    "2": "FILLED",
+    "4": "CANCELED",
+    "8": "REJECTED",
+    "C": "EXPIRED",
+}
+#: Orders that the exchange cancels by itself are expired for Binance.
+_EXPIRED: Final = {
+    "IOC_REMAINDER": "EXPIRED",
+    "MARKET_REMAINDER": "EXPIRED",
+    "FOK_UNFILLED": "EXPIRED",
+    "MIN_QUANTITY_UNFILLED": "EXPIRED",
+    "BEYOND_COLLAR": "EXPIRED",
+    "BEYOND_BAND": "EXPIRED",
+    "AMOUNT_OUT_OF_LIMITS": "EXPIRED",
+    "AUCTION_REMAINDER": "EXPIRED",
+    "SELF_TRADE_PREVENTED": "EXPIRED_IN_MATCH",
+}
+_OPEN: Final = frozenset(("NEW", "PARTIALLY_FILLED"))
 #: What events call the exchange's reports.
 _EXECUTIONS: Final = {
     "0": "NEW",
@@ -26,40 +57,100 @@ _EXECUTIONS: Final = {
 _ENDS: Final = {"EXPIRED": "EXPIRED", "EXPIRED_IN_MATCH": "TRADE_PREVENTION"}
 #: Binance's clients take a sum below 0 for one that is not known.
 _UNKNOWN: Final = "-1"
+#: The attributes that a report has from its new order.
+_ATTRIBUTES: Final = (
+    "text_id", "ord_type", "time_in_force", "post_only", "self_trade", "stop_price", "display_quantity", "expire_time",
+    "trail",
+)  # fmt: skip
 
 
-def _paid(order: Order) -> str:
-    return _UNKNOWN if order.amount is None else plain(order.amount)
+def as_sent(request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: int) -> pb.Report:
+    """The full report of a new order behind the command, from its request and the answer's ``reports`` from its own on.
+
+    So the answer to an order that has not traded needs no read.
+    """
+    own = [report for report in reports if report.order_id == reports[0].order_id]
+    order = pb.Report(entry_time=exchange_time, exchange_time=exchange_time)
+    order.MergeFrom(own[-1])
+    order.MergeFrom(pb.Report(**{name: getattr(request, name) for name in _ATTRIBUTES}))
+    # Prevented self-trades make an order smaller.
+    last_open = next((report for report in reversed(own) if is_open(report) or report.trade_id), own[0])
+    order.order_qty = _quantity_left(last_open)
+    if fills := [amount(report.last_px, report.last_qty) for report in own if report.trade_id]:
+        order.cum_notional = plain(total(*fills))
+    return order
 
 
-def _body(order: Order) -> dict[str, Any]:
+def _quantity_left(report: AnyReport) -> str:
+    return plain(total(Decimal(report.leaves_qty or 0), Decimal(report.cum_qty or 0)))
+
+
+def _quantity(order: AnyReport) -> str:
+    return order.order_qty or (_quantity_left(order) if is_open(order) else _UNKNOWN)
+
+
+def _status(order: AnyReport) -> str:
+    status = _STATUSES.get(order.ord_status, "NEW")
+    # Some of these reasons also reject an order, or only make it smaller.
+    return _EXPIRED.get(order.reason, status) if status == "CANCELED" else status
+
+
+def is_open(order: AnyReport) -> bool:
+    """Whether the order can still trade."""
+    return _status(order) in _OPEN
+
+
+def _client_id(order: AnyReport) -> str:
+    return order.text_id or str(order.cl_ord_id)
+
+
+def _type(order: AnyReport) -> str:
+    kind = _TYPES.get(order.ord_type, "LIMIT")
+    return "LIMIT_MAKER" if kind == "LIMIT" and order.post_only else kind
+
+
+def _time_in_force(order: AnyReport) -> str:
+    # At Binance a market order has GTC, although its remainder expires.
+    if order.ord_type == pb.ORD_TYPE_MARKET and order.time_in_force == pb.TIME_IN_FORCE_IOC:
+        return "GTC"
+    return _TIMES_IN_FORCE.get(order.time_in_force, "GTC")
+
+
+def _paid(order: AnyReport) -> str:
+    return order.cum_notional or (_UNKNOWN if Decimal(order.cum_qty or 0) else "0")
+
+
+def _is_maker(fill: AnyReport) -> bool:
+    """In an auction both orders pay the fee of makers."""
+    return fill.liquidity in (pb.LIQUIDITY_MAKER, pb.LIQUIDITY_AUCTION)
+
+
+def _body(order: AnyReport) -> dict[str, Any]:
     """The fields that all answers about an order have."""
     return {
         "symbol": order.symbol,
         "orderId": order.order_id,
         "orderListId": -1,
-        "clientOrderId": order.client_id,
+        "clientOrderId": _client_id(order),
         "price": order.price or "0",
-        "origQty": order.quantity,
-        "executedQty": order.executed,
+        "origQty": _quantity(order),
+        "executedQty": order.cum_qty or "0",
         "origQuoteOrderQty": "0",
         "cummulativeQuoteQty": _paid(order),
-        "status": order.status,
-        "timeInForce": order.time_in_force,
-        "type": order.type,
-        "side": order.side,
-        "selfTradePreventionMode": order.self_trade,
+        "status": _status(order),
+        "timeInForce": _time_in_force(order),
+        "type": _type(order),
+        "side": _SIDES[order.side],
+        "selfTradePreventionMode": _SELF_TRADES[order.self_trade],
         **_terms(order),
     }
 
 
-def _terms(order: Order) -> dict[str, Any]:
+def _terms(order: AnyReport) -> dict[str, Any]:
     """The fields that only some orders have."""
-    terms: dict[str, Any] = {
-        "stopPrice": order.stop_price,
-        "icebergQty": order.iceberg_quantity,
-        "goodTillDate": order.good_till_ms,
-    }
+    terms: dict[str, Any] = {"stopPrice": order.stop_price, "icebergQty": order.display_quantity}
+    if order.time_in_force == pb.TIME_IN_FORCE_GTD:
+        terms["goodTillDate"] = milliseconds(order.expire_time)
     if order.trail.endswith("%"):
         terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
     else:
@@ -67,27 +158,37 @@ def _terms(order: Order) -> dict[str, Any]:
     return {name: value for name, value in terms.items() if value}
 
 
-def queried(order: Order) -> dict[str, Any]:
-    """The answer to a query of an order."""
+def queried(order: AnyReport, stop_price: str = "") -> dict[str, Any]:
+    """The answer to a query of an order; ``stop_price`` is that to which a trailing stop has moved."""
     return {
         **_body(order),
-        "stopPrice": order.stop_price or "0",
-        "icebergQty": order.iceberg_quantity or "0",
-        "time": order.created_ms,
-        "updateTime": order.updated_ms,
-        "workingTime": order.created_ms,
-        "isWorking": not order.stop_price,
+        "stopPrice": stop_price or order.stop_price or "0",
+        "icebergQty": order.display_quantity or "0",
+        "time": milliseconds(order.entry_time),
+        "updateTime": milliseconds(order.exchange_time),
+        "workingTime": milliseconds(order.entry_time),
+        "isWorking": not order.waiting,
     }
 
 
-def placed(order: Order, fills: Iterable[Fill], quote: str, response_type: str) -> dict[str, Any]:
-    """A new order, in one of the three forms that a caller may choose; ``quote`` is the asset of its price."""
-    body = {**_body(order), "transactTime": order.updated_ms, "workingTime": order.created_ms}
+def placed(order: AnyReport, response_type: str) -> dict[str, Any]:
+    """A new order without its fills, in the short form ``ACK`` or whole."""
+    body = {**_body(order), "transactTime": (time_ms := milliseconds(order.entry_time)), "workingTime": time_ms}
     if response_type == "ACK":
         return {name: body[name] for name in ("symbol", "orderId", "orderListId", "clientOrderId", "transactTime")}
-    if response_type == "RESULT":
-        return body
-    return {**body, "fills": [_fill(fill, quote) for fill in fills]}
+    return body
+
+
+def fills(reports: Iterable[AnyReport], quote: str) -> list[dict[str, Any]]:
+    """The fills of a new order.  For ``quote``, see :func:`markets.market_of`."""
+    return [
+        {"price": fill.last_px, "qty": fill.last_qty, **_commission(fill, quote), "tradeId": fill.trade_id}
+        for fill in reports
+    ]
+
+
+def _commission(fill: AnyReport, quote: str) -> dict[str, str]:
+    return {"commission": fill.fee or "0", "commissionAsset": assets_of(fill.symbol, quote)[1]}
 
 
 def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> dict[str, Any]:
@@ -106,30 +207,21 @@ def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> di
     }
 
 
-def _fill(fill: Fill, quote: str) -> dict[str, Any]:
-    return {
-        "price": fill.price,
-        "qty": fill.quantity,
-        "commission": "0",
-        "commissionAsset": quote,
-        "tradeId": fill.trade_id,
-    }
-
-
-def canceled(order: Order, cancel_id: str) -> dict[str, Any]:
+def canceled(order: AnyReport, cancel_id: str) -> dict[str, Any]:
     """A cancelled order; ``cancel_id`` is the name that the caller gives to the cancellation."""
     return {
         **_body(order),
-        "origClientOrderId": order.client_id,
+        "origClientOrderId": _client_id(order),
         "clientOrderId": cancel_id,
-        "transactTime": order.updated_ms,
+        "transactTime": milliseconds(order.exchange_time),
     }
 
 
-def amended(order: Order) -> dict[str, Any]:
-    """An order whose quantity was changed."""
+def amended(order: AnyReport) -> dict[str, Any]:
+    """The answer to a change of an order's quantity."""
     names = {"origQty": "qty", "cummulativeQuoteQty": "cumulativeQuoteQty"}
-    return {names.get(name, name): value for name, value in _body(order).items()}
+    body = {names.get(name, name): value for name, value in _body(order).items()}
+    return {"transactTime": milliseconds(order.exchange_time), "executionId": order.index, "amendedOrder": body}
 
 
 def replaced(canceled: dict[str, Any] | ApiError, placed: dict[str, Any] | ApiError | None) -> dict[str, Any]:
@@ -152,63 +244,60 @@ def _result(outcome: dict[str, Any] | ApiError) -> str:
     return "FAILURE" if isinstance(outcome, ApiError) else "SUCCESS"
 
 
-def own_trade(fill: Fill, market: Market) -> dict[str, Any]:
+def own_trade(fill: AnyReport, quote: str) -> dict[str, Any]:
     """A row of ``myTrades``."""
     return {
         "symbol": fill.symbol,
         "id": fill.trade_id,
         "orderId": fill.order_id,
         "orderListId": -1,
-        "price": fill.price,
-        "qty": fill.quantity,
-        "quoteQty": plain(amount(fill.price, fill.quantity)),
-        "commission": "0",
-        "commissionAsset": market.quote,
-        "time": fill.time_ms,
-        "isBuyer": fill.is_buyer,
-        "isMaker": fill.is_maker,
+        "price": fill.last_px,
+        "qty": fill.last_qty,
+        "quoteQty": plain(amount(fill.last_px, fill.last_qty)),
+        **_commission(fill, quote),
+        "time": milliseconds(fill.exchange_time),
+        "isBuyer": fill.side == pb.SIDE_BUY,
+        "isMaker": _is_maker(fill),
         "isBestMatch": True,
     }
 
 
-def execution_report(report: pb.Report, order: Order, now_ms: int) -> dict[str, Any]:
-    """The event of the user data stream for a report, whose order already knows it."""
-    time_ms = milliseconds(report.exchange_time)
-    is_maker = bool(report.trade_id) and order.entry != (report.index, report.command)
-    last = plain(amount(report.last_px, report.last_qty)) if report.last_qty else "0"
+def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, Any]:
+    """The event of the user data stream for a report."""
+    status, entry_ms = _status(report), milliseconds(report.entry_time)
     return {
         "e": "executionReport",
         "E": now_ms,
-        "s": order.symbol,
-        "c": order.client_id,
-        "S": order.side,
-        "o": order.type,
-        "f": order.time_in_force,
-        "q": order.quantity,
-        "p": order.price or "0",
-        "P": order.stop_price or "0",
-        "F": "0",
+        "s": report.symbol,
+        "c": _client_id(report),
+        "S": _SIDES[report.side],
+        "o": _type(report),
+        "f": _time_in_force(report),
+        "q": _quantity(report),
+        "p": report.price or "0",
+        "P": report.stop_price or "0",
+        "F": report.display_quantity or "0",
         "g": -1,
         "C": "",
-        "x": _ENDS.get(order.status) or _EXECUTIONS.get(report.exec_type, "NEW"),
-        "X": order.status,
+        "x": _ENDS.get(status) or _EXECUTIONS.get(report.exec_type, "NEW"),
+        "X": status,
         "r": report.reason or "NONE",
-        "i": order.order_id,
+        "i": report.order_id,
         "l": report.last_qty or "0",
-        "z": order.executed,
+        "z": report.cum_qty or "0",
         "L": report.last_px or "0",
-        "n": "0",
-        "N": None,
-        "T": time_ms,
+        "n": report.fee or "0",
+        "N": assets_of(report.symbol, quote)[1] if report.trade_id else None,
+        "T": milliseconds(report.exchange_time),
         "t": report.trade_id or -1,
         "I": report.index,
-        "w": order.is_open and Decimal(report.leaves_qty or 0) > ZERO,
-        "m": is_maker,
+        "w": status in _OPEN and not report.waiting,
+        "m": _is_maker(report),
         "M": False,
-        "O": order.created_ms,
-        "Z": _paid(order),
-        "Y": last,
+        "O": entry_ms,
+        "Z": _paid(report),
+        "Y": plain(amount(report.last_px, report.last_qty)) if report.last_qty else "0",
         "Q": "0",
-        "W": order.created_ms,
-        "V": "NONE",
+        "W": entry_ms,
+        "V": _SELF_TRADES[report.self_trade],
     }

@@ -7,34 +7,46 @@ a command may be the effect of its first execution, so a request that cannot go 
 
 from __future__ import annotations
 
+import asyncio
+import logging
 from collections.abc import Awaitable, Sequence
+from contextlib import aclosing
 from decimal import Decimal
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
-from matchengine.gateways.web.account_feed import AccountFeed
 from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError, missing, rejection, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.markets import assets_of, balances
-from matchengine.gateways.web.order_records import Fill, Order, answered, changed_unseen
+from matchengine.gateways.web.markets import balances
+from matchengine.gateways.web.numbers import total
 from matchengine.gateways.web.outcome import api_error_of
+from matchengine.gateways.web.paging import first_id, read_rows
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.feeds import oco_leg_number
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_tracker import report_of
+from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
 
-_MOST_ROWS: Final = 1000
+logger = logging.getLogger(__name__)
+
+#: How long after the deadline of a call its answer still waits for the journal.
+_LATE_S: Final = 1.0
 _MOST_COUNTDOWN_MS: Final = 86_400_000
 _REJECTED: Final = frozenset("89")
 _ACCEPTED: Final = "0"
 _RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
 _REPLACE_MODES: Final = {"STOP_ON_FAILURE": False, "ALLOW_FAILURE": True}
 _IDS_OF_PAIRS: Final = ("listClientOrderId", "aboveClientOrderId", "belowClientOrderId")
+
+T = TypeVar("T")
 
 
 async def _send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb.Command]) -> pb.SubmitResponse:
@@ -58,8 +70,36 @@ async def _execute(gateway: WebGateway, call: Call, step: str, command: pb.Comma
 
 async def _why(gateway: WebGateway, call: Call, command: pb.Command, reason: str) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
-    facts = await read_facts(gateway.feed_of(call).reader, command) if call.wants_figures else RejectionFacts()
+    facts = await read_facts(gateway.reader_of(call), command) if call.wants_figures else RejectionFacts()
     return rejection(reason, explain_rejection(command, reason, facts))
+
+
+async def _in_full(
+    gateway: WebGateway, call: Call, answer: pb.SubmitResponse, reports: Sequence[pb.Report]
+) -> list[pb.Report]:
+    """Some of the ``reports`` of an answer, which are of one kind and market, as the journal has them.
+
+    Those that it does not tell in time have no ``sequence`` and no state of their order: the command has taken effect,
+    and its caller must hear of that.
+    """
+    reader, time, first = gateway.reader_of(call), answer.exchange_time, reports[0]
+    order_id = first.order_id if first.order_id == reports[-1].order_id else 0
+    query = partial(reader.past_reports, symbol=first.symbol, order_id=order_id, since=time, until=time + 1)
+    found: dict[object, pb.Report] = {}
+    try:
+        async with asyncio.timeout_at(call.deadline_s + _LATE_S), aclosing(reader.pages(query)) as pages:
+            async for page in pages:
+                found |= {_event_of(report): report for report in page.reports if report.index == answer.index}
+    except (MatchEngineError, TimeoutError) as error:
+        logger.warning("an answer lacks what only the journal tells: %(why)s", {"why": str(error) or "no answer"})
+    for report in reports:
+        report.index, report.exchange_time = answer.index, time
+    return [found.get(_event_of(report), report) for report in reports]
+
+
+def _event_of(report: pb.Report) -> object:
+    """What tells a report from the others of its log entry."""
+    return report.order_id, report.exec_type, report.trade_id, report.leaves_qty
 
 
 # --- new orders ----------------------------------------------------------------------------
@@ -80,7 +120,7 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _response_type(call.parameters)
     call.parameters.require_all_read()
     await gateway.market(request.symbol)
-    await gateway.feed_of(call).reader.last_report()  # refused if the account is not granted
+    await gateway.reader_of(call).last_report()  # refused if the account is not granted
     return {}
 
 
@@ -93,22 +133,21 @@ def _response_type(parameters: Parameters, default: str = "") -> str:
 
 async def _place(gateway: WebGateway, call: Call, request: pb.NewOrder, response_type: str) -> dict[str, Any]:
     answer = await _execute(gateway, call, "order", call.command(new_order=request))
-    order, fills = _as_sent(call.parameters, request, answer.reports, answer.exchange_time)
-    return answers.placed(order, fills, assets_of(request.symbol, gateway.settings.quote)[1], response_type)
+    order = answers.as_sent(request, answer.reports, answer.exchange_time)
+    return await _placed(gateway, call, answer, order, response_type)
 
 
-def _as_sent(
-    parameters: Parameters, request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: int
-) -> tuple[Order, list[Fill]]:
-    """The order of the first report with its fills, and with the terms that reports do not tell."""
-    order, fills = answered(reports, exchange_time)
-    order.client_id = request.text_id  # by the time of a repetition, the exchange may have forgotten the text
-    order.kind = parameters.text("type")
-    order.time_in_force = parameters.optional("timeInForce") or "GTC"
-    order.stop_price = parameters.optional("stopPrice")
-    order.iceberg_quantity = parameters.optional("icebergQty")
-    order.self_trade = parameters.optional("selfTradePreventionMode") or "NONE"
-    return order, fills
+async def _placed(
+    gateway: WebGateway, call: Call, answer: pb.SubmitResponse, order: pb.Report, response_type: str
+) -> dict[str, Any]:
+    """A new order in the form that the caller has chosen.  Fills whose commission is not known are left out."""
+    body = answers.placed(order, response_type)
+    if response_type == "FULL":
+        fills = [report for report in answer.reports if report.order_id == order.order_id and report.trade_id]
+        fills = fills and await _in_full(gateway, call, answer, fills)
+        if all(fill.sequence for fill in fills):
+            body["fills"] = answers.fills(fills, gateway.settings.quote)
+    return body
 
 
 async def place_pair(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -120,13 +159,12 @@ async def place_pair(gateway: WebGateway, call: Call) -> dict[str, Any]:
     call.parameters.require_all_read()
     answer = await _send_pair(gateway, call, *sent)
     starts = [place for place, report in enumerate(answer.reports) if report.exec_type == _ACCEPTED]
-    found = [
-        _as_sent(part, request, answer.reports[start:], answer.exchange_time)
-        for part, request, start in zip(parts, sent, starts, strict=True)
+    orders = [
+        answers.as_sent(request, answer.reports[start:], answer.exchange_time)
+        for request, start in zip(sent, starts, strict=True)
     ]
-    _, quote = assets_of(sent[0].symbol, gateway.settings.quote)
-    orders = [answers.placed(order, fills, quote, response_type) for order, fills in found]
-    return answers.placed_pair(orders, name, is_open=any(order.is_open for order, _ in found))
+    bodies = [await _placed(gateway, call, answer, order, response_type) for order in orders]
+    return answers.placed_pair(bodies, name, is_open=any(map(answers.is_open, orders)))
 
 
 async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: pb.NewOrder) -> pb.SubmitResponse:
@@ -135,7 +173,7 @@ async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: 
     # The limit order is first: it cannot trade at once, and without it the stop order is rejected.
     commands = [call.command(new_order=order) for order in (limit, stop)]
     # The stop order would become the partner of an older order with this id.
-    older = await gateway.feed_of(call).reader.order(cl_ord_id=limit.text_id)
+    older = await gateway.reader_of(call).order(cl_ord_id=limit.text_id)
     is_taken = older.found and older.cl_ord_id == stop.partner
     answer = await _send(gateway, call, "pair", [] if is_taken else commands)
     if not answer.reports:
@@ -151,8 +189,8 @@ async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: 
 
 async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
     """Cancel an order whose partner was rejected for ``reason``; ApiError if it has traded, or may still be open."""
-    outcome = await _outcome(_cancel(gateway, call, accepted.symbol, accepted.order_id, "", ""))
-    if isinstance(outcome, ApiError) or Decimal(outcome["executedQty"]):
+    outcome = await _outcome(_cancel(gateway, call, accepted.symbol, accepted.order_id, ""))
+    if isinstance(outcome, ApiError) or Decimal(outcome.reports[0].cum_qty):
         text = f"Order list partially failed: {reason}. Order {accepted.order_id} has traded, or may still be open."
         raise ApiError(-2021, text, 409, {"orderId": accepted.order_id})
 
@@ -160,48 +198,43 @@ async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reaso
 # --- changes -------------------------------------------------------------------------------
 
 
-async def _find(feed: AccountFeed, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse | None:
-    """An order of the account's, open or not; None if there is none in this market."""
+async def _find(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
+    """An order of the account's in a market, open or not.  If there is none, the response has no ``order_id``."""
     if not order_id and not client_id:
         raise ApiError(-1102, "Param 'origClientOrderId' or 'orderId' must be sent, but both were empty/null!")
     try:
-        found = await (feed.reader.order(order_id=order_id) if order_id else feed.reader.order(cl_ord_id=client_id))
+        found = await (reader.order(order_id=order_id) if order_id else reader.order(cl_ord_id=client_id))
     except ForbiddenError:
-        await feed.reader.last_report()  # raises the same, unless only the order is that of another account
-        return None
+        await reader.last_report()  # raises the same, unless only the order is that of another account
+        return pb.OrderResponse()
     except RefusedError:  # the text cannot be a client id
-        return None
-    is_own = found.account == feed.reader.account and found.symbol == symbol and found.order_id
-    return found if is_own and client_id in ("", found.text_id or str(found.cl_ord_id)) else None
+        return pb.OrderResponse()
+    if not (found.found or found.ord_status):
+        return pb.OrderResponse(known_since=found.known_since)
+    is_own = found.account == reader.account and found.symbol == symbol
+    return found if is_own and client_id in ("", found.text_id or str(found.cl_ord_id)) else pb.OrderResponse()
+
+
+def _name_of(order_id: int, client_id: str) -> str:
+    return f"orderId {order_id}" if order_id else f"client order id {client_id[:40]!r}"
 
 
 def _not_there(error: tuple[int, str], what: str, symbol: str, order_id: int, client_id: str) -> ApiError:
-    name = f"orderId {order_id}" if order_id else f"client order id {client_id[:40]!r}"
+    name = _name_of(order_id, client_id)
     return ApiError(*error, detail=f"{name} is not that of {what} of this account in {symbol[:40]!r}")
 
 
-async def _cancel(
-    gateway: WebGateway, call: Call, symbol: str, order_id: int, client_id: str, name: str
-) -> dict[str, Any]:
-    found = await _find(gateway.feed_of(call), symbol, order_id, client_id)
+async def _cancel(gateway: WebGateway, call: Call, symbol: str, order_id: int, client_id: str) -> pb.SubmitResponse:
+    found = await _find(gateway.reader_of(call), symbol, order_id, client_id)
     command: pb.Command | ApiError = _not_there(UNKNOWN_ORDER, "an open order", symbol, order_id, client_id)
-    if found is not None and found.found:
+    if found.found:
         command = call.command(cancel=requests.cancel(found))
-    order = await _changed(gateway.feed_of(call), found, await _execute(gateway, call, "cancel", command))
+    return await _execute(gateway, call, "cancel", command)
+
+
+async def _canceled(gateway: WebGateway, call: Call, answer: pb.SubmitResponse, name: str) -> dict[str, Any]:
+    (order,) = await _in_full(gateway, call, answer, answer.reports[:1])
     return answers.canceled(order, name or call.client_id("cancel"))
-
-
-async def _changed(feed: AccountFeed, found: pb.OrderResponse | None, answer: pb.SubmitResponse) -> Order:
-    """The order that a command has changed, as it was then; ``found`` was read before the command was sent."""
-    report = answer.reports[0]
-    report.exchange_time = answer.exchange_time
-    if found is not None and found.found and found.order_id == report.order_id:
-        order = feed.known(found)
-    else:
-        order = changed_unseen(report)
-    order.apply(report)
-    await feed.complete([order])
-    return order
 
 
 async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -209,25 +242,19 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
     parameters = call.parameters
     symbol, order_id = parameters.text("symbol"), parameters.number("orderId", 0)
     name = parameters.optional("newClientOrderId")
-    return await _cancel(gateway, call, symbol, order_id, parameters.optional("origClientOrderId"), name)
+    answer = await _cancel(gateway, call, symbol, order_id, parameters.optional("origClientOrderId"))
+    return await _canceled(gateway, call, answer, name)
 
 
 async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """Cancel all orders of the account in a market."""
-    feed, symbol = gateway.feed_of(call), call.parameters.text("symbol")
-    orders = {order.order_id: order for order in await feed.open_orders(symbol, timeout_s=0)}
+    symbol = call.parameters.text("symbol")
     answer = await _execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
-    canceled = []
-    for report in answer.reports:
-        if report.order_id:
-            report.exchange_time = answer.exchange_time
-            order = orders.get(report.order_id) or changed_unseen(report)
-            order.apply(report)
-            canceled.append(order)
-    if not canceled:
+    reports = [report for report in answer.reports if report.order_id]
+    if not reports:
         raise ApiError(*UNKNOWN_ORDER, detail=wrong("symbol", symbol, "has no open order of this account"))
-    await feed.complete(canceled)
-    return [answers.canceled(order, call.client_id(f"cancel {order.order_id}")) for order in canceled]
+    orders = await _in_full(gateway, call, answer, reports)
+    return [answers.canceled(order, call.client_id(f"cancel {order.order_id}")) for order in orders]
 
 
 async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -242,20 +269,20 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Lower the quantity of an order, which keeps its place."""
     parameters = call.parameters
-    feed, symbol = gateway.feed_of(call), parameters.text("symbol")
+    symbol = parameters.text("symbol")
     order_id, client_id = parameters.number("orderId", 0), parameters.optional("origClientOrderId")
-    found = await _find(feed, symbol, order_id, client_id)
+    found = await _find(gateway.reader_of(call), symbol, order_id, client_id)
     command: pb.Command | ApiError
-    if found is None or not found.found:
+    if not found.found:
         command = _not_there(UNKNOWN_ORDER, "an open order", symbol, order_id, client_id)
-    elif Decimal(quantity := feed.known(found).quantity) > parameters.decimal("newQty") > 0:
+    elif (quantity := total(Decimal(found.leaves_qty), Decimal(found.cum_qty))) > parameters.decimal("newQty") > 0:
         command = call.command(symbol=symbol, replace=requests.new_quantity(found, parameters.text("newQty")))
     else:
-        detail = wrong("newQty", parameters.text("newQty"), f"is not above 0 and below the quantity {quantity}")
+        detail = wrong("newQty", parameters.text("newQty"), f"is not above 0 and below the quantity {quantity:f}")
         command = ApiError(-2038, "Order amend (quantity increase) is not supported.", detail=detail)
     answer = await _execute(gateway, call, "amend", command)
-    order = await _changed(feed, found, answer)
-    return {"transactTime": order.updated_ms, "executionId": answer.index, "amendedOrder": answers.amended(order)}
+    (order,) = await _in_full(gateway, call, answer, answer.reports[:1])
+    return answers.amended(order)
 
 
 async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -269,14 +296,15 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     order_id, client_id = parameters.number("cancelOrderId", 0), parameters.optional("cancelOrigClientOrderId")
     name = parameters.optional("cancelNewClientOrderId")
     parameters.require_all_read()
-    canceled = await _outcome(_cancel(gateway, call, request.symbol, order_id, client_id, name))
+    answer = await _outcome(_cancel(gateway, call, request.symbol, order_id, client_id))
     placed: dict[str, Any] | ApiError | None = None
-    if may_fail or not isinstance(canceled, ApiError):
+    if may_fail or not isinstance(answer, ApiError):
         placed = await _outcome(_place(gateway, call, request, response_type))
+    canceled = answer if isinstance(answer, ApiError) else await _canceled(gateway, call, answer, name)
     return answers.replaced(canceled, placed)
 
 
-async def _outcome(doing: Awaitable[dict[str, Any]]) -> dict[str, Any] | ApiError:
+async def _outcome(doing: Awaitable[T]) -> T | ApiError:
     try:
         return await doing
     except (ApiError, MatchEngineError) as error:
@@ -288,12 +316,19 @@ async def _outcome(doing: Awaitable[dict[str, Any]]) -> dict[str, Any] | ApiErro
 
 async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """An order, open or not."""
-    parameters, feed = call.parameters, gateway.feed_of(call)
+    parameters = call.parameters
     order_id, client_id = parameters.number("orderId", 0), parameters.optional("origClientOrderId")
-    found = await _find(feed, symbol := parameters.text("symbol"), order_id, client_id)
-    if found is None:
-        raise _not_there(NO_SUCH_ORDER, "a known order", symbol, order_id, client_id)
-    return answers.queried(await feed.order(found))
+    found = await _find(gateway.reader_of(call), symbol := parameters.text("symbol"), order_id, client_id)
+    if found.order_id:
+        return _queried(found)
+    # From the first nanosecond on, nothing is missing.
+    if found.known_since > 1:
+        raise no_longer_kept(_name_of(order_id, client_id), found.known_since)
+    raise _not_there(NO_SUCH_ORDER, "a known order", symbol, order_id, client_id)
+
+
+def _queried(found: pb.OrderResponse) -> dict[str, Any]:
+    return answers.queried(report_of(found), found.stop_price)
 
 
 async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
@@ -301,47 +336,30 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     symbol = call.parameters.optional("symbol")
     if symbol:
         await gateway.market(symbol)
-    return [answers.queried(order) for order in await gateway.feed_of(call).open_orders(symbol)]
+    return [_queried(found) for found in await gateway.reader_of(call).open_orders() if symbol in ("", found.symbol)]
 
 
 async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The orders of the account in a market, from an id or a time on, or the latest."""
-    parameters, feed = call.parameters, gateway.feed_of(call)
-    symbol, limit = (await gateway.market(parameters.text("symbol"))).symbol, parameters.limit(500, _MOST_ROWS)
-    first, since = parameters.number("orderId", 0), parameters.number("startTime", 0)
-    until = parameters.number("endTime", 2**62)
-    known = {order.order_id: order for order in await feed.open_orders(symbol)}
-    await feed.catch_up()  # those that have ended are only in the reports
-    known |= {number: order for number, order in feed.journal.orders.items() if not order.is_open}
-    chosen = [
-        known[number]
-        for number in sorted(known)
-        if known[number].symbol == symbol and number >= first and since <= known[number].created_ms <= until
-    ]
-    return [answers.queried(order) for order in (chosen[:limit] if first or since else chosen[-limit:])]
+    parameters = call.parameters
+    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "orderId")
+    query = partial(gateway.reader_of(call).past_orders, symbol=symbol, first_order_id=first)
+    return [answers.queried(order) for order in await read_rows(query, lambda page: page.reports, parameters, first)]
 
 
 async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The fills of the account in a market, from an id or a time on, or the latest."""
-    parameters, feed = call.parameters, gateway.feed_of(call)
-    market, limit = await gateway.market(parameters.text("symbol")), parameters.limit(500, _MOST_ROWS)
-    order_id, first = parameters.number("orderId", 0), parameters.number("fromId", 0)
-    since, until = parameters.number("startTime", 0), parameters.number("endTime", 2**62)
-    await feed.catch_up()
-    chosen = [
-        fill
-        for fill in feed.journal.fills
-        if fill.symbol == market.symbol
-        and order_id in (0, fill.order_id)
-        and fill.trade_id >= first
-        and since <= fill.time_ms <= until
-    ]
-    return [answers.own_trade(fill, market) for fill in (chosen[:limit] if first or since else chosen[-limit:])]
+    parameters = call.parameters
+    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
+    reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0)
+    query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
+    fills = await read_rows(query, lambda page: page.reports, parameters, first)
+    return [answers.own_trade(fill, gateway.settings.quote) for fill in fills]
 
 
 async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Positions in the place of balances."""
-    found = await gateway.feed_of(call).reader.account_status()
+    found = await gateway.reader_of(call).account_status()
     rows = balances(found, gateway.settings.quote)
     if call.parameters.optional("omitZeroBalances") == "true":
         rows = [row for row in rows if Decimal(row["free"])]

@@ -6,8 +6,9 @@ import logging
 from collections.abc import Awaitable
 from typing import Any
 
-from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, WrongClusterError
+from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError, WrongClusterError
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
+from matchengine.gateways.web.numbers import milliseconds_up
 
 logger = logging.getLogger(__name__)
 
@@ -18,12 +19,15 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
         return error
     if isinstance(error, ForbiddenError):
         return ApiError(*NOT_PERMITTED, detail=str(error))
+    if isinstance(error, GapError):
+        # Binance's code for a lookup that reaches too far.  Its -2026 would say that the order has never traded.
+        return ApiError(-1127, str(error), data={"completeSince": milliseconds_up(error.complete_since)})
     if isinstance(error, RefusedError):
         return ApiError(-1130, str(error))
-    # An operator has to act on that one; other failures pass by themselves.
-    is_lasting = isinstance(error, WrongClusterError)
-    logger.log(logging.ERROR if is_lasting else logging.WARNING, "a request has failed: %(why)s", {"why": error})
-    detail = str(error) if is_lasting else "the cluster does not answer"
+    # An operator may have to act on that one; other failures pass by themselves.
+    is_foreign = isinstance(error, WrongClusterError)
+    logger.log(logging.ERROR if is_foreign else logging.WARNING, "a request has failed: %(why)s", {"why": error})
+    detail = str(error) if is_foreign else "the cluster does not answer"
     return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503, detail=detail)
 
 

@@ -6,14 +6,14 @@ import asyncio
 import logging
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
 import msgspec
 
 from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.venue.client.journal_queries import no_longer_kept
 
 logger = logging.getLogger(__name__)
 
@@ -23,12 +23,14 @@ _TIMEOUT_S: Final = 10.0
 _STALLED_S: Final = 1.0
 #: Between two attempts to follow a cluster that does not answer.
 _PAUSE_S: Final = 1.0
-#: A feed that was not used for this time is given up if its room is needed.
-_IDLE_S: Final = 60.0
-#: The same for a feed that is not kept, in any case.  Clients that come and go have it begun at most so often.
+#: A feed that is not used ends after this time.  Clients that come and go have it begun at most so often.
 _LINGER_S: Final = 2.0
 #: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
 _LINGER_FACTOR: Final = 100
+_MOST_LINGER_S: Final = 60.0
+#: The sequence of a feed that has yet to learn where the exchange is.
+NOT_BEGUN: Final = -1
+ANOTHER_CLUSTER: Final = "the nodes answer for another cluster"
 
 
 class StreamEvents:
@@ -63,14 +65,15 @@ class SharedFeed(ABC):
     ``sequence`` is how far it has come.
     """
 
-    def __init__(self) -> None:
-        self.sequence = 0
+    def __init__(self, sequence: int = 0) -> None:
+        self.sequence = sequence
         self.used_s = 0.0
         #: The longest time for which a caller has waited until it had caught up.
         self.waited_s = 0.0
         self._subscribers: defaultdict[str, set[Subscriber]] = defaultdict(set)
         self._advanced = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
+        self._has_stopped = False
         #: Ends the present attempt to follow when it expires.
         self._attempt: asyncio.Timeout | None = None
         self._stalled_s = _STALLED_S
@@ -89,7 +92,9 @@ class SharedFeed(ABC):
         return []
 
     async def stop(self) -> None:
-        """Follow no longer."""
+        """Follow no longer; callers that wait get ApiError."""
+        self._has_stopped = True
+        self._advanced.set()
         tasks = [*self._tasks, *self._reads]
         for task in tasks:
             task.cancel()
@@ -118,10 +123,10 @@ class SharedFeed(ABC):
             except TimeoutError:
                 logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
             except ForbiddenError:
-                self._interrupt(f"{self} is not granted")
+                self.interrupt(f"{self} is not granted")
                 raise
             except WrongClusterError:
-                self._interrupt("the nodes answer for another cluster")
+                self.interrupt(ANOTHER_CLUSTER)
                 raise
             finally:
                 self._attempt = None
@@ -148,9 +153,15 @@ class SharedFeed(ABC):
         """Wait until the feed has everything that the exchange has done before this call."""
         self._callers += 1
         try:
-            await self.reach(await asyncio.shield(self._shared_read()))
+            await asyncio.wait([read := self._shared_read()])
+            self._require_running()
+            await self.reach(read.result())
         finally:
             self._callers -= 1
+
+    def _require_running(self) -> None:
+        if self._has_stopped:
+            raise ApiError(*TIMEOUT, detail=f"{self} has ended")
 
     def _shared_read(self) -> asyncio.Task[int]:
         """A read of :meth:`newest` that has not begun.  Hundreds of clients may subscribe at the same time."""
@@ -177,6 +188,7 @@ class SharedFeed(ABC):
             async with asyncio.timeout(_TIMEOUT_S):
                 while self.sequence < newest:
                     await self._advance_or_move()
+                    self._require_running()
         except TimeoutError:
             raise ApiError(*TIMEOUT) from None
         finally:
@@ -229,17 +241,13 @@ class SharedFeed(ABC):
             for subscriber in tuple(subscribers):
                 subscriber(encoded)
 
-    def tell_gap(self, sequence: int) -> None:
-        """Log that the events up to ``sequence`` are lost, and tell all subscribers."""
-        # A new feed has lost nothing: it begins where the nodes remember.
-        if self.sequence or self._subscribers:
-            logger.warning(
-                "%(feed)s has a gap: the nodes have forgotten sequences %(first)s to %(last)s",
-                {"feed": self, "first": self.sequence + 1, "last": sequence},
-            )
-        self._interrupt(f"{self} has a gap")
+    def tell_gap(self, complete_since: int) -> None:
+        """Log that no node keeps the next events, and tell all subscribers."""
+        reason = str(no_longer_kept(str(self), complete_since))
+        logger.warning("%(gap)s", {"gap": reason})
+        self.interrupt(reason)
 
-    def _interrupt(self, reason: str) -> None:
+    def interrupt(self, reason: str) -> None:
         """Tell all subscribers that they miss events from here on."""
         gap = StreamEvents([], reason)
         for subscriber in [each for subscribers in self._subscribers.values() for each in subscribers]:
@@ -247,74 +255,44 @@ class SharedFeed(ABC):
 
 
 class SharedFeeds(Generic[K, F]):
-    """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted.
+    """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted.  Unused ones end."""
 
-    Feeds that collect a past (``are_kept``) go on without use until their room is needed.  Others end then.
-    """
-
-    def __init__(self, make: Callable[[K], F], most: int, *, are_kept: bool = True) -> None:
-        self._are_kept = are_kept
+    def __init__(self, make: Callable[[K], F], most: int) -> None:
         self._make = make
         self._most = most
         self._feeds: dict[K, F] = {}
-        self._lent: list[K] = []
         self._stopping: set[asyncio.Task[None]] = set()
 
     def get(self, key: K) -> F:
         """The running feed for ``key``; ApiError if there is no room for it."""
-        now_s = asyncio.get_running_loop().time()
-        feed = self._feeds.get(key)
+        loop, feed = asyncio.get_running_loop(), self._feeds.get(key)
         if feed is None:
             if len(self._feeds) >= self._most:
-                self._make_room(now_s)
+                raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
             feed = self._feeds[key] = self._make(key)
             feed.start()
-            if not self._are_kept:
-                asyncio.get_running_loop().call_later(_LINGER_S, self._end_if_unused, key, feed)
-        feed.used_s = now_s
+            loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
+        feed.used_s = loop.time()
         return feed
 
     def _end_if_unused(self, key: K, feed: F) -> None:
         if self._feeds.get(key) is not feed:
             return
         loop = asyncio.get_running_loop()
-        linger_s = min(max(_LINGER_S, _LINGER_FACTOR * feed.waited_s), _IDLE_S)
-        if feed.is_in_use or key in self._lent or loop.time() - feed.used_s < linger_s:
+        linger_s = min(max(_LINGER_S, _LINGER_FACTOR * feed.waited_s), _MOST_LINGER_S)
+        if feed.is_in_use or loop.time() - feed.used_s < linger_s:
             loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
         else:
             self._end(key)
-
-    @asynccontextmanager
-    async def borrowed(self, key: K) -> AsyncIterator[F]:
-        """A running feed that displaces no other.  A new one stays after the block only while half the room is free."""
-        if key in self._feeds:
-            self._lent.append(key)
-            try:
-                yield self._feeds[key]
-            finally:
-                self._lent.remove(key)
-        elif len(self._feeds) < self._most // 2:
-            yield self.get(key)
-        else:
-            feed = self._make(key)
-            feed.start()
-            try:
-                yield feed
-            finally:
-                await feed.stop()
-
-    def _make_room(self, now_s: float) -> None:
-        idle = [(feed.used_s, key) for key, feed in self._feeds.items() if not (feed.is_in_use or key in self._lent)]
-        used_s, key = min(idle, default=(now_s, None), key=lambda found: found[0])
-        if key is None or now_s - used_s < _IDLE_S:
-            raise ApiError(-1008, "Server is currently overloaded with other requests. Please try again.", 503)
-        self._end(key)
 
     def _end(self, key: K) -> None:
         stopping = asyncio.create_task(self._feeds.pop(key).stop())
         self._stopping.add(stopping)
         stopping.add_done_callback(self._stopping.discard)
 
-    async def close(self) -> None:
-        """Stop all of them."""
-        await asyncio.gather(*(feed.stop() for feed in self._feeds.values()), *self._stopping)
+    async def close(self, reason: str) -> None:
+        """Stop all of them, and tell their subscribers the ``reason``."""
+        for key, feed in list(self._feeds.items()):
+            feed.interrupt(reason)
+            self._end(key)
+        await asyncio.gather(*self._stopping)

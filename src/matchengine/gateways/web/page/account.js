@@ -1,6 +1,6 @@
 // Orders and fills of the account whose key the visitor has given.
 
-import { RequestError, SilenceError, Signer, Socket } from "./api.js";
+import { RequestError, SilenceError, Signer, Socket, noneKept } from "./api.js";
 import { byId, row, timeOf } from "./dom.js";
 
 const STORED = "matchengine-key";
@@ -140,7 +140,7 @@ export class Account {
     if (!signer || !symbol) return;
     const [orders, fills] = await Promise.all([
       signer.read("openOrders", { symbol }),
-      signer.read("myTrades", { symbol, limit: FILLS }),
+      signer.read("myTrades", { symbol, limit: FILLS }).catch(noneKept),
     ]).catch(() => [null, null]);
     if (!orders) {
       this.readSoon(RETRY_MS);
@@ -158,7 +158,8 @@ export class Account {
     const state = JSON.stringify(content);
     if (this.shown[id] === state) return;
     this.shown[id] = state;
-    byId(id).replaceChildren(...(content.length ? content.map(makeRow) : [row([["none", "quiet"]])]));
+    const rows = content.length ? content.map(makeRow) : [row([[content.why ?? "none", "quiet"]])];
+    byId(id).replaceChildren(...rows);
   }
 
   order(order) {

@@ -11,13 +11,15 @@ const REPEAT_MS = 1000;
 const PING = "ping";
 /** Codes with which the gateway turns a request away unread: it is busy, or the signature is too old. */
 const [BUSY, TOO_OLD] = [-1003, -1021];
+/** The code for what is beyond the retention of the journal. */
+export const NOT_KEPT = -1127;
 
 /** An answer that is an error: what is wrong, and then the gateway's own code and text. */
 export class RequestError extends Error {
-  constructor({ code, msg, detail }, status) {
+  constructor({ code, msg, detail, data }, status) {
     const coded = code ? `${code}: ${msg}` : msg;
     super(detail ? `${detail} (${coded})` : coded);
-    Object.assign(this, { code, detail, status });
+    Object.assign(this, { code, detail, data, status });
   }
 }
 
@@ -37,6 +39,13 @@ async function ask(address, options = {}) {
 }
 
 export const get = (path, values = {}) => ask(`${path}?${new URLSearchParams(values)}`);
+
+/** For the failure of a request for a list: no rows, with the reason as `why`, if they are no longer kept. */
+export function noneKept(error) {
+  if (error.code !== NOT_KEPT) throw error;
+  const since = new Date(error.data.completeSince).toLocaleString();
+  return Object.assign([], { why: `No longer kept; complete since ${since}.` });
+}
 
 /** Signs requests with a key.  The secret is imported so that it cannot be read back from here. */
 export class Signer {

@@ -35,6 +35,7 @@ export class Chart {
   show(found) {
     this.candles = found.map((candle) => candle.slice(0, END + 1).map(Number));
     this.isKnown = true;
+    byId("chart-empty").textContent = found.why ?? "No trades yet.";
     this.draw();
   }
 

@@ -1,6 +1,6 @@
 // The market that is shown: its streams, and what they change.
 
-import { RequestError, Socket, get } from "./api.js";
+import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, row, timeOf } from "./dom.js";
@@ -41,7 +41,8 @@ export class Market {
       onOpen: (socket) => socket.send({ id: SUBSCRIBED, method: "SUBSCRIBE", params }),
       onMessage: ({ id, error, data }) => {
         if (data) this.take(data);
-        else if (error) this.fail(new RequestError(error));
+        // Only the present candle can be beyond the retention; the other streams have begun.
+        else if (error && error.code !== NOT_KEPT) this.fail(new RequestError(error));
         else if (id === SUBSCRIBED) this.begin();
       },
       onClose: () => tell("The gateway does not answer. Trying again …"),
@@ -68,7 +69,7 @@ export class Market {
     try {
       const [book, candles] = await Promise.all([
         get("/api/v3/depth", { symbol, limit: LEVELS }),
-        get("/api/v3/klines", { symbol, interval, limit: MOST }),
+        get("/api/v3/klines", { symbol, interval, limit: MOST }).catch(noneKept),
       ]);
       if (socket !== this.socket.socket) return;
       this.book.take(book);
@@ -91,6 +92,7 @@ export class Market {
     else if (data.e === "24hrTicker") this.tellDay(data);
     else if (data.e === "lastTrades") {
       this.trades = data.trades.reverse();
+      this.completeSince = data.completeSince;
       this.draw();
     }
   }
@@ -105,7 +107,8 @@ export class Market {
     const rows = (this.trades ?? []).map(({ price, qty, time, isBuyerMaker }) => {
       return row([[price, isBuyerMaker ? "sell" : "buy"], qty, [timeOf(time), "quiet"]]);
     });
-    if (this.trades?.length === 0) rows.push(row([["No trades yet.", "quiet"]]));
+    const none = this.completeSince ? "Earlier trades are no longer kept." : "No trades yet.";
+    if (this.trades?.length === 0) rows.push(row([[none, "quiet"]]));
     byId("trades").replaceChildren(...rows);
     byId("last").textContent = this.trades?.[0]?.price ?? "";
   }

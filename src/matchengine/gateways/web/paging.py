@@ -1,0 +1,46 @@
+"""Which rows of a list a request asks for, by Binance's conventions, and the pages of the journal that have them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, TypeVar
+
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.numbers import NS_IN_MS
+from matchengine.gateways.web.order_session import TIMEOUT_S
+from matchengine.gateways.web.parameters import Parameters
+
+DEFAULT_ROWS: Final = 500
+MOST_ROWS: Final = 1000
+
+T = TypeVar("T")
+
+
+def first_id(parameters: Parameters, name: str) -> int:
+    """The id from which rows are wanted, or 0 without one.  Ids begin at 1, and clients say 0 for the oldest."""
+    return max(parameters.number(name), 1) if parameters.has(name) else 0
+
+
+async def read_rows(
+    query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], parameters: Parameters, first: int
+) -> list[T]:
+    """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
+    limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
+    since = parameters.number("startTime") * NS_IN_MS if parameters.has("startTime") else None
+    until = (parameters.number("endTime") + 1) * NS_IN_MS if parameters.has("endTime") else None
+    if since is not None and until is not None and since >= until:
+        return []
+    rows: list[T] = []
+    after, is_newest = b"", since is None and not first
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            # A node may end a page early, and clients take a short list for the last one.
+            while True:
+                page = await query(since=since, until=until, limit=limit - len(rows), after=after, newest=is_newest)
+                rows += rows_of(page)
+                if is_newest or not page.more or len(rows) >= limit:
+                    return rows
+                after = page.next
+    except TimeoutError:
+        raise ApiError(*TIMEOUT) from None

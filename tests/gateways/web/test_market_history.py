@@ -1,0 +1,162 @@
+"""Candles, tickers and average prices from the journal: their values, their cost, and the edge of the retention."""
+
+import asyncio
+import random
+from types import SimpleNamespace
+
+import pytest
+from kept_trades import START_MS, KeptTrades
+
+from matchengine.errors import NoLeaderError
+from matchengine.gateways.web import market_history, market_methods
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.candles import INTERVALS, interval_start, next_start
+from matchengine.gateways.web.market_history import MarketHistory
+from matchengine.gateways.web.market_methods import average_price, candles, day
+from matchengine.gateways.web.outcome import outcome_of
+from matchengine.gateways.web.parameters import Parameters
+
+MINUTE, HOUR = 60_000, 3_600_000
+
+
+class Market(KeptTrades):
+    """With the gateway before it, whose clock is ``now_ms``."""
+
+    def __init__(self):
+        super().__init__()
+        self.reader, self.history, self.now_ms = self, MarketHistory(self), START_MS
+
+    async def market(self, symbol):
+        return SimpleNamespace(symbol=symbol)
+
+    async def read_each(self, markets, read):
+        return [await read(market.symbol) for market in markets]
+
+    async def answer(self, method, **values):
+        parameters = Parameters({"symbol": "ACME", **{name: str(value) for name, value in values.items()}})
+        return (await outcome_of(method(self, Call(parameters))))[1]
+
+    def ask(self, method, **values):
+        return asyncio.run(self.answer(method, **values))
+
+    def minutes(self, **values):
+        """The minute, the close and the number of trades of each candle."""
+        return [((row[0] - START_MS) // MINUTE, row[4], row[8]) for row in self.ask(candles, interval="1m", **values)]
+
+
+@pytest.fixture
+def market(monkeypatch):
+    market = Market()
+    monkeypatch.setattr(market_methods, "now_ms", lambda: market.now_ms)
+    return market
+
+
+@pytest.mark.parametrize("interval", INTERVALS)
+def test_candles_have_the_trades_of_their_intervals(market, interval):
+    chance, trades = random.Random(7), []
+    for _ in range(120):
+        market.now_ms += chance.choice((1, chance.randrange(INTERVALS[interval] or 30 * 24 * HOUR) // 2))
+        trades.append((market.now_ms, market.trade(market.now_ms, str(chance.randrange(90, 110)))))
+    for values in ({}, {"limit": 3}, {"startTime": trades[30][0], "limit": 9}, {"endTime": trades[70][0], "limit": 4}):
+        rows = market.ask(candles, interval=interval, **values)
+        assert [row[0] for row in rows[1:]] == [next_start(interval, row[0]) for row in rows[:-1]]
+        assert len(rows) == values["limit"] if values else rows[0][0] == interval_start(interval, trades[0][0])
+        assert "startTime" in values or rows[-1][0] <= values.get("endTime", market.now_ms) <= rows[-1][6]
+        for row in rows:
+            inside = [trade for time_ms, trade in trades if row[0] <= time_ms <= row[6]]
+            prices = [each.price for each in inside] or [[t.price for time_ms, t in trades if time_ms < row[0]][-1]]
+            assert row[1:5] == [prices[0], max(prices, key=int), min(prices, key=int), prices[-1]]
+            bought = sum(trade.trade_id % 2 for trade in inside)
+            assert (row[5], row[8], row[9]) == (str(5 * len(inside)), len(inside), str(5 * bought))
+
+
+def test_candles_begin_with_the_first_trade_and_end_now(market):
+    assert market.minutes() == []
+    market.trade(START_MS, "10"), market.trade(START_MS + 3 * MINUTE, "12")
+    market.now_ms += 4 * MINUTE
+    everything = [(0, "10", 1), (1, "10", 0), (2, "10", 0), (3, "12", 1), (4, "12", 0)]
+    assert market.minutes() == market.minutes(startTime=1) == market.minutes(endTime=2**63 - 1) == everything
+    assert market.minutes(startTime=0, limit=1) == everything[:1]
+    assert market.minutes(startTime=START_MS + 1, limit=2) == everything[1:3]
+    assert market.minutes(startTime=2**63 - 1) == market.minutes(endTime=0) == []
+
+
+def test_a_quiet_market_has_its_last_price(market):
+    assert (market.ask(day)["lastPrice"], market.ask(average_price)["price"]) == ("0", "0")
+    market.trade(START_MS, "90"), market.trade(START_MS, "91", "15")
+    assert (market.ask(day)["lastQty"], market.ask(average_price)["price"]) == ("15", "90.75000000")
+    market.now_ms += 25 * HOUR
+    assert [market.ask(day)[name] for name in ("lastPrice", "volume", "count")] == ["91", "0", 0]
+    assert market.ask(average_price)["price"] == "91"
+
+
+def test_pollers_share_their_sums_and_still_see_each_trade(market):
+    async def poll():
+        asking = [market.answer(each, interval="1h") for each in (day, candles) for _ in range(20)]
+        *_, ticker = (answers := await asyncio.gather(*asking))[:20]
+        return ticker["count"], sum(row[8] for row in answers[-1]), market.sums
+
+    async def use():
+        assert [await poll(), await poll()] == [(3, 3, 4)] * 2
+        market.trade(market.now_ms)
+        assert await poll() == (4, 4, 5), "only the last second is added up again"
+
+    for market.now_ms in (START_MS, START_MS + HOUR, START_MS + HOUR + 5 * MINUTE):
+        market.trade(market.now_ms)
+    asyncio.run(use())
+
+
+def test_clients_with_times_of_their_own_take_turns_and_little_memory(market, monkeypatch):
+    monkeypatch.setattr(market_history, "_MOST_CANDLES", 30)
+    running, counts, read = [], [], market.candles
+
+    async def counted(*arguments, **query):
+        running.append(query)
+        counts.append(len(running))
+        page = await read(*arguments, **query)
+        running.pop()
+        return page
+
+    async def use():
+        starts = [START_MS + number * MINUTE for number in range(20)]
+        await asyncio.gather(*(market.answer(candles, interval="1m", startTime=each, limit=3) for each in starts))
+        await market.answer(candles, interval="1m")
+        assert (max(counts), len(market.history._lists._answers)) == (4, 2)
+
+    for market.now_ms in range(START_MS, START_MS + 30 * MINUTE, MINUTE):
+        market.trade(market.now_ms)
+    market.candles = counted
+    asyncio.run(use())
+
+
+def test_a_failure_is_not_shared_with_later_requests(market):
+    async def failing(*_arguments, **_query):
+        del market.candles
+        raise NoLeaderError("no node answers")
+
+    market.trade(START_MS)
+    market.candles = failing
+    assert (market.ask(day)["code"], market.ask(day)["count"]) == (-1001, 1)
+
+
+def test_what_is_beyond_the_retention_is_named_and_the_rest_is_told(market):
+    for minute, price in ((0, "10"), (1.9, "11"), (3, "12")):
+        market.trade(START_MS + int(minute * MINUTE), price)
+    market.now_ms += 4 * MINUTE
+    market.complete_since = (kept_ms := START_MS + 90_000) * 1_000_000
+    kept = [(2, "11", 0), (3, "12", 1), (4, "12", 0)]
+    assert market.minutes() == market.minutes(startTime=0) == market.minutes(startTime=kept_ms) == kept
+    for values in ({"startTime": START_MS}, {"endTime": START_MS}, {"interval": "1h"}):
+        refusal = market.ask(candles, **{"interval": "1m", **values})
+        assert (refusal["code"], refusal["data"]) == (-1127, {"completeSince": kept_ms})
+        assert refusal["msg"].endswith("no longer kept, complete since 2027-01-15T08:01:30Z")
+    assert [market.ask(day)[name] for name in ("openTime", "openPrice", "count")] == [kept_ms, "11", 2]
+
+
+def test_a_market_without_a_kept_trade_has_its_last_price(market):
+    market.trade(START_MS, "10")
+    market.now_ms += 2 * MINUTE
+    market.complete_since = (START_MS + MINUTE) * 1_000_000
+    assert market.minutes() == [(1, "10", 0), (2, "10", 0)]
+    assert market.ask(candles, interval="1m", startTime=START_MS)["code"] == -1127
+    assert [market.ask(day)[name] for name in ("openTime", "lastPrice", "count")] == [START_MS + MINUTE, "10", 0]
