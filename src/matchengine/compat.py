@@ -175,7 +175,6 @@ MOVED: Final = {
     "matchengine.service.packed_reports": "matchengine.venue.server.account_reports",
     "matchengine.service.reads:reach_read_index": "matchengine.compat:reach_read_index; node.read_index()",
     "matchengine.service.reflection": "matchengine.replication.server.standard_services",
-    "matchengine.service.rests": "matchengine.venue.server.subscribers",
     "matchengine.service.retriable": "matchengine.replication.server.errors",
     "matchengine.service.stats": "matchengine.replication.server.admin",
     "matchengine.service.strict": "matchengine.replication.server.checks",

@@ -278,3 +278,17 @@ async def test_every_feed_resumes_from_the_disk_after_a_restart(make_node, servi
         assert len((await reader.executions()).reports) == 7
         assert ((await reader.order(order_id=2)).ord_status, len((await reader.parties(1)).reports)) == ("2", 2)
     assert threads and threading.get_ident() not in threads
+
+
+async def test_an_earlier_order_is_not_taken_for_its_namesake_in_a_missing_range(make_node, serving, tmp_path):
+    lagging = on_disk(tmp_path)
+    lagging.keeper.resume(0)()
+    exchange = Market([make_node(), make_node(lagging)])
+    exchange.send(order(1, Side.SELL, 1, 100), cancel(1))
+    node = exchange.nodes.pop()
+    trade(exchange, 1, 100)
+    exchange.restore(node)
+    async with serving(node, exchange_services), ExchangeReader(node.served_at) as reader:
+        told = await reader.order(cl_ord_id=1)
+        assert (told.ord_status, told.known_since) == ("", 3_001)
+        assert (await reader.order(order_id=1)).ord_status == "4"

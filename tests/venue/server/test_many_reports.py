@@ -14,7 +14,7 @@ from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.feed_batches import ReportBatch
-from matchengine.venue.server import many_reports, subscribers
+from matchengine.venue.server import account_reports, many_reports, subscribers
 from matchengine.venue.server.account_reports import AccountReports
 
 
@@ -106,20 +106,16 @@ async def test_a_shared_stream_has_packed_reports_unless_they_are_few_and_not_fu
         stream.cancel()
 
 
-async def test_an_account_that_is_far_behind_does_not_hold_up_the_fills_of_others(market):
-    async with market() as (exchange, reader):
-        stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).ManyReports()
-        for number in (1, 2):
-            await stream.write(pb.ManyReportsRequest(number=number, begin=pb.ReportsRequest(account=number)))
-            await stream.read()
-        exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in range(1, 601)), order(1, Side.BUY, 1, 5, 2))
-        told = []
-        while sum(count for _, count in told) < 601:
-            (part,) = (await stream.read()).parts
-            told.append((part.number, len(part.response.reports)))
-        stream.cancel()
-    assert told[0] == (2, 1)
-    assert len(told) > 2, "messages are bounded"
+async def test_accounts_that_are_far_behind_take_turns_and_do_not_hold_up_the_fills_of_others(make_node, monkeypatch):
+    monkeypatch.setattr(account_reports, "_MOST_TO_TRADE", 2)
+    monkeypatch.setattr(account_reports, "UPDATES_PER_SLICE", 5)
+    exchange = Market([make_node()])
+    gateway = Gateway(exchange.nodes[0], 3)
+    async with gateway.following():
+        late = [order(name, Side.SELL, 1, 10_000, account) for name in range(1, 11) for account in (1, 2)]
+        exchange.send(*late, order(1, Side.BUY, 1, 5, account=3))
+        await until(lambda: len(gateway.told) == 8)
+    assert gateway.told[3:] in ([3, 1, 2, 1, 2], [3, 2, 1, 2, 1])
 
 
 async def test_a_shared_stream_of_a_node_that_is_behind_ends(market, monkeypatch):

@@ -125,7 +125,7 @@ class ManyReportsStream:
                 await self._context.write(pb.ManyReportsResponse())
 
     async def _send_updates(self) -> None:
-        """Send a slice of each account that has news; first of those whose traders wait for it."""
+        """Send the news of the accounts whose traders wait for it, and then a slice of one that is late."""
         changed, self._changed = self._changed, {}
         late = []
         await self._subscribers.readable()
@@ -138,9 +138,12 @@ class ManyReportsStream:
                 await asyncio.sleep(0)
                 await self._subscribers.readable()
         await self._send(self._subscribers.traders_share)
-        for number in late:
-            await self._add(number)
-        await self._send(self._subscribers.share)
+        if late:
+            # The others come before it in the next round.
+            for number in late[1:]:
+                self._wake(number)
+            await self._add(late[0])
+            await self._send(self._subscribers.share)
 
     async def _add(self, number: int) -> None:
         """Add the next slice of an account to the response, and send that if it is full."""

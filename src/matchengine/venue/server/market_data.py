@@ -118,16 +118,14 @@ class MarketDataService(MarketDataServicer):
             query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
         found = await self._share.on_thread(partial(exchange.journal.read, queries.last_report, query, exchange.index))
-        if not found.rows:
+        # What this node lacks may have the order's end, or a later order of that name.
+        if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
         (report,) = full_rows(found.rows[0], engine.instruments)
         require_order(self._node, report.order_id, report.account, request.trader)
         if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.
             return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
-        if report.ord_status in _OPEN:
-            # This node lacks its end.
-            return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
         return pb.OrderResponse(
             order_id=report.order_id,
             account=report.account,
