@@ -12,6 +12,7 @@ from matchengine.replication.server.checks import require_level, unparsable
 from matchengine.replication.server.errors import abort, streaming, unary
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsServicer
+from matchengine.venue.feeds import unnumbered
 from matchengine.venue.feeds.executions import read_executions
 from matchengine.venue.feeds.feeds import first_behind, has_ended
 from matchengine.venue.journal import queries
@@ -144,8 +145,9 @@ class FeedsService(FeedsServicer):
     async def Parties(self, request: pb.PartiesRequest) -> pb.PartiesResponse:
         """Who has traded with whom."""
         response = pb.PartiesResponse(index=await self._node.read_index())
-        if request.trade_id <= self._engine.totals()[2]:
-            found = await self._pages.read(queries.parties, request.trade_id, self._exchange.index)
+        if 0 < request.trade_id <= self._engine.totals()[2]:
+            reader = queries.parties if self._engine.level else unnumbered.parties
+            found = await self._pages.read(reader, request.trade_id, self._exchange.index)
             response.complete_since = found.complete_since
             await self._pages.add_reports(response.reports, found.rows)
         return response

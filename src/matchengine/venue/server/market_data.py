@@ -19,6 +19,7 @@ from matchengine.replication.server.errors import unary
 from matchengine.replication.server.pauses import Turns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
+from matchengine.venue.feeds import unnumbered
 from matchengine.venue.journal import queries
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
 from matchengine.venue.server.gateway_sessions import wire_sessions
@@ -116,8 +117,9 @@ class MarketDataService(MarketDataServicer):
         if not request.order_id:
             sequence = engine.account_sequence(request.account)
             query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
+        reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
-        found = await self._share.on_thread(partial(exchange.journal.read, queries.last_report, query, exchange.index))
+        found = await self._share.on_thread(partial(exchange.journal.read, reader, query, exchange.index))
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
