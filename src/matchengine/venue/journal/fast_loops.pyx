@@ -6,6 +6,7 @@ table gives up the interpreter's lock once, not for each block: a busy node take
 keeps the lock, so a reader never sees a run that is half changed.
 """
 
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, qsort, realloc
@@ -50,6 +51,9 @@ cdef enum:
     SELL = 2
 
 cdef int64_t UNNUMBERED = 1LL << 32
+#: By the first byte of a book update, and of a report.
+cdef uint8_t[256] IS_TRADE = [action in b"EPU" for action in range(256)]
+cdef uint8_t[256] IS_NAMING = [exec_type in b"058" for exec_type in range(256)]
 cdef str NOT_WHOLE = "the bytes are not whole records"
 cdef str NOT_PACKED = "the bytes are not packed records"
 #: It differs from process to process, so that nobody can choose accounts that collide.  No result depends on it.
@@ -115,10 +119,6 @@ cdef inline Record position_of(Record record, int column) noexcept nogil:
     return record + 16
 
 
-cdef inline bint is_trade(Record update) noexcept nogil:
-    return update[0] == b"E" or update[0] == b"P" or update[0] == b"U"
-
-
 cdef class Memory:
     """Bytes that are freed with this object."""
 
@@ -152,11 +152,11 @@ cdef uint64_t[16] MASKS = [(1 << 8 * length) - 1 for length in [*range(9), 0, 0,
 cdef uint8_t[16] STEPS = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6]
 
 
+#: ``codes`` has a byte for each word until :func:`end_packing` pairs them.
 cdef struct Packer:
     uint64_t[MAX_WORDS] predicted
     uint8_t* codes
     uint8_t* end
-    size_t words
 
 
 cdef inline size_t max_packed(size_t words) noexcept nogil:
@@ -164,19 +164,16 @@ cdef inline size_t max_packed(size_t words) noexcept nogil:
     return 4 + words // 2 + 1 + 8 * words + 8
 
 
-cdef void begin_packing(Packer* packer, uint8_t* out, uint32_t words) noexcept nogil:
+cdef void begin_packing(Packer* packer, uint8_t* out, uint32_t words, uint8_t* codes) noexcept nogil:
     memset(packer.predicted, 0, sizeof(packer.predicted))
     memcpy(out, &words, 4)
-    packer.codes = out + 4
-    packer.end = packer.codes + (<size_t>words + 1) // 2
-    packer.words = 0
-    memset(packer.codes, 0, packer.end - packer.codes)
+    packer.codes, packer.end = codes, out + 4 + (<size_t>words + 1) // 2
 
 
 cdef inline void pack_record(Packer* packer, Record record, size_t words) noexcept nogil:
     cdef uint8_t* end = packer.end
     cdef uint8_t* codes = packer.codes
-    cdef size_t place, number = packer.words
+    cdef size_t place
     cdef uint64_t value, difference, zigzag, code
     for place in range(words):
         value = word(record + 8 * place)
@@ -194,9 +191,22 @@ cdef inline void pack_record(Packer* packer, Record record, size_t words) noexce
                 code = 8 - (__builtin_clzll(zigzag) >> 3)
                 memcpy(end, &zigzag, 8)
                 end += code
-        codes[number >> 1] |= code << 4 * (number & 1)
-        number += 1
-    packer.end, packer.words = end, number
+        codes[place] = code
+    packer.end, packer.codes = end, codes + words
+
+
+cdef void end_packing(Packer* packer, uint8_t* out) noexcept nogil:
+    cdef size_t words = half(out), number
+    cdef uint8_t* codes = packer.codes - words
+    cdef uint64_t eight
+    for number in range(words // 8):
+        eight = word(codes + 8 * number)
+        eight = (eight | eight >> 4) & 0x00FF00FF00FF00FFULL
+        eight = (eight | eight >> 8) & 0x0000FFFF0000FFFFULL
+        eight |= eight >> 16
+        memcpy(out + 4 + 4 * number, &eight, 4)
+    for number in range(words // 8 * 8, words, 2):
+        out[4 + number // 2] = codes[number] | (codes[number + 1] << 4 if number + 1 < words else 0)
 
 
 cdef check_stride(int stride):
@@ -210,10 +220,10 @@ def pack_words(bytes records not None, int stride):
     cdef Py_ssize_t size = 8 * stride, words = len(records) // 8
     if len(records) % (size or 8) or words >> 32:
         raise ValueError(NOT_WHOLE)
-    cdef Memory out = Memory(max_packed(words))
+    cdef Memory out = Memory(max_packed(words)), codes = Memory(words)
     cdef Packer packer
     with nogil:
-        begin_packing(&packer, out.start, words)
+        begin_packing(&packer, out.start, words, codes.start)
         while at < end:
             if not stride:
                 size = whole_size(at, end, REPORTS)
@@ -223,6 +233,7 @@ def pack_words(bytes records not None, int stride):
             at += size
     if at != end:
         raise ValueError(NOT_WHOLE)
+    end_packing(&packer, out.start)
     return copy_of(out.start, packer.end - out.start)
 
 
@@ -387,6 +398,15 @@ cdef struct Bounds:
     int64_t trade_id
 
 
+#: Where the next hash goes, and what is known of the run of the last record.
+cdef struct Terms:
+    uint64_t* end
+    int64_t first_order_id
+    int64_t key
+    uint64_t client_ids
+    bint has_trades
+
+
 cdef int by_key(const void* one, const void* other) noexcept nogil:
     return ((<Ranked*>one).key > (<Ranked*>other).key) - ((<Ranked*>one).key < (<Ranked*>other).key)
 
@@ -400,13 +420,14 @@ cdef void* resized(void* memory, size_t size) except NULL:
 
 cdef inline int append(Run* run, Record record) except -1:
     if run.count == run.capacity:
-        run.records = <Record*>resized(run.records, (2 * run.capacity + 8) * sizeof(Record))
-        run.capacity = 2 * run.capacity + 8
+        run.records = <Record*>resized(run.records, (4 * run.capacity + 4) * sizeof(Record))
+        run.capacity = 4 * run.capacity + 4
     run.records[run.count] = record
     run.count += 1
     return 0
 
 
+@cython.final
 cdef class Runs:
     cdef readonly int64_t first_order_id, first_trade_id, last_trade_id
     cdef int column
@@ -437,7 +458,7 @@ cdef class Runs:
         free(self.log_runs)
 
     cdef inline uint32_t* slot(self, int64_t key) noexcept nogil:
-        cdef size_t at = mix(<uint64_t>key * MULTIPLIER) >> 64 - self.bits
+        cdef size_t at = <uint64_t>key * MULTIPLIER >> 64 - self.bits
         while self.slots[at] and self.runs[self.slots[at] - 1].key != key:
             at = at + 1 & (<size_t>1 << self.bits) - 1
         return &self.slots[at]
@@ -475,38 +496,45 @@ cdef class Runs:
     def add(self, tuple chunks not None):
         if self.is_sealed:
             raise RuntimeError("nothing may be added to runs that have been encoded")
-        cdef Py_ssize_t before = self.size, size
-        cdef Record at, end
-        cdef Run* run = NULL
-        cdef int64_t key
-        cdef bytes chunk
+        cdef Py_ssize_t before = self.size
         cdef bint was_torn = self.is_torn
         self.is_torn = True
-        for each in chunks:
-            chunk = <bytes?>each
-            self.chunks.append(chunk)
-            at = start_of(chunk)
-            end = at + len(chunk)
-            while at < end:
-                size = checked_size(at, end, self.column)
-                key = key_of(at, self.column)
-                if not run or run.key != key:
-                    run = self.made(key)
-                if self.log.count == self.log.capacity:
-                    self.log_runs = <uint32_t*>resized(self.log_runs, (2 * self.log.capacity + 8) * sizeof(uint32_t))
-                self.log_runs[self.log.count] = run - self.runs
-                append(&self.log, at)
-                append(run, at)
-                self.size += size
-                if self.column == REPORTS and key != UNNUMBERED:
-                    if not self.first_order_id and at[0] == b"0":
-                        self.first_order_id = word(at + ORDER_ID_AT)
-                    if word(at + TRADE_ID_AT):
-                        self.last_trade_id = word(at + TRADE_ID_AT)
-                        self.first_trade_id = self.first_trade_id or self.last_trade_id
-                at += size
+        for chunk in chunks:
+            self.chunks.append(<bytes?>chunk)
+            self.add_chunk(start_of(chunk), start_of(chunk) + len(<bytes>chunk))
         self.is_torn = was_torn
         return self.size - before
+
+    cdef int add_chunk(self, Record at, Record end) except -1:
+        cdef int column = self.column
+        cdef Py_ssize_t count = self.log.count, size
+        cdef Py_ssize_t capacity = count + (end - at) // (MIN_REPORT_BYTES if column == REPORTS else BOOK_BYTES)
+        if capacity > self.log.capacity:
+            self.log.records = <Record*>resized(self.log.records, 4 * capacity * sizeof(Record))
+            self.log_runs = <uint32_t*>resized(self.log_runs, 4 * capacity * sizeof(uint32_t))
+            self.log.capacity = 4 * capacity
+        cdef Run* run = NULL
+        cdef uint32_t number = 0
+        cdef int64_t key, trade_id = self.last_trade_id
+        self.size += end - at
+        while at < end:
+            size = checked_size(at, end, column)
+            key = key_of(at, column)
+            if not run or run.key != key:
+                run = self.made(key)
+                number = run - self.runs
+            append(run, at)
+            self.log.records[count], self.log_runs[count] = at, number
+            count += 1
+            if column == REPORTS and key != UNNUMBERED:
+                if not self.first_order_id and at[0] == b"0":
+                    self.first_order_id = word(at + ORDER_ID_AT)
+                if not self.first_trade_id:
+                    self.first_trade_id = word(at + TRADE_ID_AT)
+                trade_id = max(trade_id, word(at + TRADE_ID_AT))
+            at += size
+        self.log.count, self.last_trade_id = count, trade_id
+        return 0
 
     def count(self, int64_t key):
         return self.found(key).count
@@ -564,43 +592,46 @@ cdef class Runs:
         self.is_sealed = True
         if self.is_torn:
             raise ValueError(NOT_WHOLE)
-        cdef Py_ssize_t count = self.log.count, number, blocks = 0, first = 0, last, size, terms = 0
+        cdef Py_ssize_t count = self.log.count, number, blocks = 0, first = 0, last, size
         cdef Py_ssize_t max_blocks = min(count, self.size // max(block_bytes, 1) + 1)
         cdef Memory clustered = Memory(count * sizeof(Record)), order = Memory(max_packed(count))
         cdef Memory ranked = Memory(self.run_count * sizeof(Ranked)), ranks = Memory(self.run_count * 8)
         cdef Memory hashes = Memory(16 * (count + self.run_count)), bounds = Memory(max_blocks * sizeof(Bounds))
         cdef Memory out = Memory(max_packed(self.size // 8) + max_blocks * 8), ends = Memory((max_blocks + 1) * 8)
+        cdef Memory codes = Memory(self.size // 8)
         cdef Record* records = <Record*>clustered.start
         cdef uint8_t** end = <uint8_t**>ends.start
         cdef Packer packer
-        cdef bint has_trades = False
+        cdef Terms terms = Terms(<uint64_t*>hashes.start, self.first_order_id, ANY, 0, False)
+        cdef int column = self.column
         end[0] = out.start
         with nogil:
             self.cluster(records, <Ranked*>ranked.start, <uint64_t*>ranks.start)
             while first < count:
-                # The first pass brings a block's records into the cache, and finds how many words they have.
                 last, size = first, 0
-                while last < count and (not size or size < block_bytes or not position_of(records[last], self.column)):
-                    if last + 8 < count:
-                        __builtin_prefetch(records[last + 8])
-                        __builtin_prefetch(records[last + 8] + 64)
-                        __builtin_prefetch(records[last + 8] + 128)
-                    size += size_of(records[last], self.column)
-                    terms += self.add_terms(records, last, &has_trades, <uint64_t*>hashes.start + terms)
+                while last < count and (not size or size < block_bytes or not position_of(records[last], column)):
+                    size += size_of(records[last], column)
                     last += 1
-                (<Bounds*>bounds.start)[blocks] = bounds_of(records + first, last - first, self.column)
-                begin_packing(&packer, end[blocks], size // 8)
+                begin_packing(&packer, end[blocks], size // 8, codes.start)
                 for number in range(first, last):
-                    pack_record(&packer, records[number], size_of(records[number], self.column) // 8)
+                    # The next block arrives from memory while this one is packed.
+                    if number + last - first < count:
+                        __builtin_prefetch(records[number + last - first])
+                        __builtin_prefetch(records[number + last - first] + 64)
+                        __builtin_prefetch(records[number + last - first] + 128)
+                    pack_record(&packer, records[number], size_of(records[number], column) // 8)
+                end_packing(&packer, end[blocks])
+                add_terms(&terms, records + first, last - first, column)
+                (<Bounds*>bounds.start)[blocks] = bounds_of(records + first, last - first, column)
                 blocks += 1
                 end[blocks] = packer.end
                 first = last
-            self.pack_order(&packer, order.start, <uint64_t*>ranks.start)
+            self.pack_order(&packer, order.start, <uint64_t*>ranks.start, codes.start)
         return Encoded(
             [copy_of(end[number], end[number + 1] - end[number]) for number in range(blocks)],
             copy_of(bounds.start, blocks * sizeof(Bounds)),
             copy_of(order.start, packer.end - order.start),
-            copy_of(hashes.start, 8 * terms),
+            copy_of(hashes.start, <uint8_t*>terms.end - hashes.start),
         )
 
     cdef void cluster(self, Record* records, Ranked* ranked, uint64_t* ranks) noexcept nogil:
@@ -617,40 +648,53 @@ cdef class Runs:
                 memcpy(records, run.records, run.count * sizeof(Record))
                 records += run.count
 
-    cdef void pack_order(self, Packer* packer, uint8_t* out, uint64_t* ranks) noexcept nogil:
-        cdef Py_ssize_t number
-        begin_packing(packer, out, self.log.count)
-        for number in range(self.log.count):
-            pack_record(packer, <Record>&ranks[self.log_runs[number]], 1)
+    cdef void pack_order(self, Packer* packer, uint8_t* out, uint64_t* ranks, uint8_t* codes) noexcept nogil:
+        cdef Py_ssize_t number, count = self.log.count
+        begin_packing(packer, out, count, codes)
+        if self.run_count == 1:
+            memset(codes, ZERO, count)
+            packer.codes += count
+        else:
+            for number in range(count):
+                pack_record(packer, <Record>&ranks[self.log_runs[number]], 1)
+        end_packing(packer, out)
 
-    cdef inline Py_ssize_t add_terms(self, Record* records, Py_ssize_t at, bint* has_trades, uint64_t* out) noexcept nogil:
-        """Store the terms that a record adds, in the order of the keys, and return their number."""
-        cdef Record record = records[at]
-        cdef int64_t key = key_of(record, self.column), order_id
-        cdef Py_ssize_t count = 0
-        cdef bint is_old
-        if not at or key_of(records[at - 1], self.column) != key:
-            out[0] = hashed(ACCOUNT if self.column == REPORTS else INSTRUMENT, key, 0)
-            count, has_trades[0] = 1, False
-        if self.column == REPORTS:
+
+cdef void add_terms(Terms* terms, Record* records, Py_ssize_t count, int column) noexcept nogil:
+    """Store the terms of the next records, which are in the order of their keys."""
+    cdef Terms at = terms[0]
+    cdef Py_ssize_t number
+    cdef Record record
+    cdef int64_t order_id
+    cdef bint is_old
+    for number in range(count):
+        record = records[number]
+        if key_of(record, column) != at.key:
+            at.key, at.has_trades = key_of(record, column), False
+            at.client_ids = mix(<uint64_t>CLIENT_ID << 40 | at.key)
+            at.end[0] = hashed(ACCOUNT if column == REPORTS else INSTRUMENT, at.key, 0)
+            at.end += 1
+        if column == REPORTS:
             order_id = word(record + ORDER_ID_AT)
-            is_old = key != UNNUMBERED and order_id and not 0 < self.first_order_id <= order_id
+            is_old = not 0 < at.first_order_id <= order_id and order_id and at.key != UNNUMBERED
             if is_old:
-                out[count] = hashed(OLD_ORDER, 0, order_id)
-                count += 1
-            if is_old or record[0] == b"0" or record[0] == b"5" or record[0] == b"8":
-                out[count] = hashed(CLIENT_ID, half(record + ACCOUNT_AT), word(record + CL_ORD_ID_AT))
-                count += 1
-        if not has_trades[0] and trade_id_of(record, self.column):
-            out[count] = hashed(FILLS if self.column == REPORTS else TRADES, key, 0)
-            count, has_trades[0] = count + 1, True
-        return count
+                at.end[0] = hashed(OLD_ORDER, 0, order_id)
+                at.end += 1
+            if at.key == UNNUMBERED:
+                at.client_ids = mix(<uint64_t>CLIENT_ID << 40 | half(record + ACCOUNT_AT))
+            # It is stored in any case, and counts or not: that costs less than a branch.
+            at.end[0] = mix(at.client_ids ^ word(record + CL_ORD_ID_AT))
+            at.end += is_old | IS_NAMING[record[0]]
+        if not at.has_trades and trade_id_of(record, column):
+            at.end[0] = hashed(FILLS if column == REPORTS else TRADES, at.key, 0)
+            at.end, at.has_trades = at.end + 1, True
+    terms[0] = at
 
 
 cdef inline int64_t trade_id_of(Record record, int column) noexcept nogil:
     if column == REPORTS:
         return word(record + TRADE_ID_AT)
-    return word(record + 32) if is_trade(record) else 0
+    return word(record + 32) & -<int64_t>IS_TRADE[record[0]]
 
 
 cdef Bounds bounds_of(Record* records, Py_ssize_t count, int column) noexcept nogil:
@@ -785,7 +829,7 @@ def trades(bytes records not None, match):
     while mark:
         update = mark + BOOK_BYTES
         while update < at:
-            if is_trade(update) and wanted.first_trade_id <= word(update + 32) <= wanted.last_trade_id:
+            if IS_TRADE[update[0]] and wanted.first_trade_id <= word(update + 32) <= wanted.last_trade_id:
                 trade[0], trade[1], trade[2] = word(update + 32), word(update + 16), word(update + 24)
                 trade[3], trade[4] = word(mark + 24), word(mark + 32)
                 trade[5] = 0 if update[0] == b"P" else BUY + SELL - update[1] & 0xFF

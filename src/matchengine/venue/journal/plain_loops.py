@@ -205,9 +205,8 @@ class Runs:
                 exec_type, _, _, order_id, _, trade_id, *_ = _REPORT.unpack_from(record)
                 if exec_type == _NEW and not self.first_order_id:
                     self.first_order_id = order_id
-                if trade_id:
-                    self.first_trade_id = self.first_trade_id or trade_id
-                    self.last_trade_id = trade_id
+                self.first_trade_id = self.first_trade_id or trade_id
+                self.last_trade_id = max(self.last_trade_id, trade_id)
         for key, records in added.items():
             self._runs.setdefault(key, []).extend(records)
         return sum(map(len, chunks))
