@@ -19,6 +19,7 @@ from typing import Any
 import bundled_requests
 import fix_stream
 import full_exchange
+import journal_files
 import msgspec
 import packed_feeds
 import web_requests
@@ -742,6 +743,8 @@ DECODERS: dict[str, Decoder] = {
     "batch of any kind": Decoder(full_exchange.run_batch, (NewerLayoutError,), full_exchange.BATCHES),
     "packed trades": Decoder(packed_feeds.run_trades, packed_feeds.ALLOWED, packed_feeds.TRADES),
     "packed reports": Decoder(packed_feeds.run_reports, packed_feeds.ALLOWED, packed_feeds.REPORTS),
+    "journal segment": Decoder(journal_files.run_file, journal_files.ALLOWED, journal_files.FILES),
+    "journal block": Decoder(journal_files.run_block, journal_files.ALLOWED, journal_files.BLOCKS),
     "identity": Decoder(_identity, (ValueError,), (b"spiffe://matchengine/trader/alice",)),
     "typed commands": Decoder(_typed_commands, (DecodeError, InvalidArgumentError), (_TYPED.SerializeToString(),)),
     "bundle": Decoder(bundled_requests.run, bundled_requests.ALLOWED, (bundled_requests.seed(_TYPED),)),

@@ -25,6 +25,8 @@ SLOW = {
     "session entry",
     "batch of any kind",
     "full exchange snapshot",
+    "journal segment",
+    "journal block",
 }
 
 

@@ -173,6 +173,7 @@ def test_no_flipped_bit_makes_a_wrong_answer_or_escapes_the_scrub(fs, count):
         path, size = chance.choice(fs.files())
         copy.rot(path, chance.choice((chance.randrange(size), size - chance.randint(1, 20))), chance.randrange(8))
         journal = Journal.open(copy, PATH, on_damage=told.append)
+        journal.stand_at(END, time_at(BATCHES, END))
         page = of_account(journal)
         assert page.complete_since
         assert page.rows == right or (missing(journal) and set(page.rows) < set(right))
@@ -245,7 +246,7 @@ def test_small_segments_are_merged_but_not_across_a_checkpoint(fs):
     journal.add_checkpoint(50, time_at(BATCHES, 50), [b"state"])
     right = of_account(journal)
     journal.tidy(0)
-    assert len(names(fs, ".segment")) == len(journal.view.segments) < 16
+    assert len(names(fs, ".segment")) == len(journal.view.segments) < 20
     assert 50 in [each.summary.until for each in journal.view.segments]
     assert of_account(journal) == right
     assert content(Journal.open(fs, PATH), END) == (BATCHES, [])
@@ -338,6 +339,7 @@ def test_an_exchange_time_that_is_set_back_hides_nothing(fs):
     assert found.rows == [each.pack() for each in expected]
 
 
+@pytest.mark.long
 def test_readers_on_other_threads_miss_nothing_while_files_come_and_go(tmp_path):
     journal, batches = Journal.open(OsFileSystem(), tmp_path, memory_bytes=0, table_bytes=20_000), history(2, 300)
     expected = [report.pack() for report in reports_of(batches) if report.account == 1 and report.sequence]

@@ -79,8 +79,12 @@ class BlockFile:
         entries = [*_ENTRY.iter_unpack(self._read(at, count * _ENTRY.size))]
         start = entries[0][0]
         data, found = self._read(start, entries[-1][0] + entries[-1][1] - start), []
+        at = 0
         for number, (offset, size, checksum) in enumerate(entries, first):
-            found.append(data[offset - start : offset - start + size])
+            if offset != start + at or at + size > len(data):
+                raise ValueError(f"block {number} is not between its neighbours")
+            found.append(data[at : at + size])
+            at += size
             if extend(extend(0, found[-1]), self._name + _PLACE.pack(self.identity, number, self.count)) != checksum:
                 raise ValueError(f"block {number} does not match its checksum")
         return found

@@ -35,6 +35,8 @@ class Catalog:
         """The catalog in a file, of which only the summaries are read."""
         with directory.open(name) as file:
             members = msgspec.msgpack.decode(file.block(0), type=list[tuple[Summary, int]])
+            if not members:
+                raise ValueError("it has no member")
             return cls(directory, name, [Segment(directory, *member) for member in members], file.size)
 
     @classmethod
@@ -46,6 +48,11 @@ class Catalog:
         # No catalog has any of these members yet, so none has this name.
         name = members[0].name.partition(".")[0] + SUFFIX
         return cls(directory, name, members, directory.write(name, [summaries, *blocks]))
+
+    @property
+    def last(self) -> Summary:
+        """That of its last member."""
+        return self.members[-1].summary
 
     def find(self, wanted: dict[int, list[bytes]]) -> Iterator[Segment]:
         """The members that have any of the fingerprints, which are given by partition."""

@@ -245,12 +245,12 @@ class Journal:
             self._disk.remove(name for name in aside if name.partition("-")[2][:20] <= f"{until:020}")
 
     def tidy(self, now_ns: int) -> None:
-        """Drop what is beyond the retention, merge small segments, and enter segments in catalogs."""
+        """Merge small segments, enter segments in catalogs, and drop what is beyond the retention."""
         if self._directory is not None:
             with self._writing:
-                self.drop(*self._retention.cut(self.view, now_ns))
                 self.read(self._merge)
                 self.read(self._enter_in_catalogs)
+                self.drop(*self._retention.cut(self.view, now_ns))
 
     def scrub(self) -> None:
         """Verify the checksums of the next file, so that damage is found while other nodes still have its range."""
@@ -341,7 +341,7 @@ class Journal:
 
     def _discard_behind(self, view: View, index: int, time: int) -> None:
         # First, because other entries may come to have the names of the discarded ones.
-        stale = [each for each in view.catalogs if any(member.summary.until > index for member in each.members)]
+        stale = [each for each in view.catalogs if each.last.until > index]
         with self._changing:
             self.view = replace(self.view, catalogs=tuple(each for each in self.view.catalogs if each not in stale))
         self._disk.remove(each.name for each in stale)

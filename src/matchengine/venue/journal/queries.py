@@ -9,6 +9,7 @@ Rules of this file.  A token counts in the log, never in segments, so it holds o
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
@@ -150,7 +151,8 @@ def reports(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[
     order = unpack_full_report(last)
     match = replace(match, key=order.account, last_order_id=order.order_id)
     match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
-    page, passed = _page(view, _order_parts(view, [order.order_id], view.parts), match, paging, _read_reports)
+    parts = {*_entered(view.parts, [order.order_id]), *_with_old_orders(view, view.parts, [order.order_id])}
+    page, passed = _page(view, [part for part in view.parts if part in parts], match, paging, _read_reports)
     return _with_gaps(view, page, [*gaps, *[gap for gap in passed if gap.after < order.index]], query)
 
 
@@ -170,9 +172,7 @@ def orders(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[b
         entered = Paging(paging.limit, b"", paging.newest)
         page, gaps = _page(view, _report_parts(view, match), match, entered, _read_reports, needs_row=True)
         if page.rows:
-            ids = [_order_id(row) for row in page.rows]
-            found = last_reports(view, query.account, ids, until)
-            page = Page([found.rows[place] for place in range(len(ids))], more=page.more)
+            page.rows = last_reports(view, query.account, [*map(_order_id, page.rows)], until).rows
             gaps += _gaps_while_open(view, page.rows)
     if not paging.newest:
         page.next = _TOKEN.pack(_order_id(page.rows[-1]) if page.rows else after, 0)
@@ -185,14 +185,24 @@ def last_reports(view: View, account: int | None, order_ids: Sequence[int], unti
     """The last report of each of these orders, of an account or of any; empty for an order that has none here."""
     last = dict.fromkeys(order_ids, b"")
     ids = [order_id for order_id in last if 0 < order_id <= MAX_INT64]
-    for part in reversed(_order_parts(view, ids, _overlapping(view.parts, Match(key=ANY, last_index=until)))):
-        if not (left := {order_id: b"" for order_id in ids if not last[order_id]}):
-            break
-        key = ANY if account is None else account
-        match = Match(key=key, last_index=until, first_order_id=min(left), last_order_id=max(left))
+    parts = _overlapping(view.parts, Match(key=ANY, last_index=until))
+
+    def look(part: Part, wanted: Sequence[int]) -> dict[int, bytes]:
+        found, key = dict.fromkeys(wanted, b""), ANY if account is None else account
+        match = Match(key=key, last_index=until, first_order_id=min(wanted), last_order_id=max(wanted))
         for block in part.blocks(REPORTS, match):
-            loops.last_of_orders(loops.select(block, match), left)
-        last |= left
+            loops.last_of_orders(loops.select(block, match), found)
+        return {order_id: report for order_id, report in found.items() if report}
+
+    # Most orders end in the part in which they are entered, and need no search.
+    for part, wanted in _entered(parts, ids).items():
+        last |= look(part, wanted)
+    left = [order_id for order_id in ids if not last[order_id] or last[order_id][1] in _OPEN]
+    for part in reversed(_with_old_orders(view, parts, left)):
+        if left:
+            later = look(part, left)
+            last |= later
+            left = [order_id for order_id in left if order_id not in later]
     gaps = _gaps_while_open(view, filter(None, last.values()))
     if unknown := [order_id for order_id in ids if not last[order_id]]:
         gaps += _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(unknown)))
@@ -256,16 +266,21 @@ def _read_reports(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple
         yield [(_index(row), row) for row in loops.split(loops.select(block, match))], len(block)
 
 
-def _order_parts(view: View, order_ids: Collection[int], parts: Sequence[Part]) -> list[Part]:
-    """Those of ``parts`` that may have reports of the orders."""
+def _entered(parts: Sequence[Part], order_ids: Iterable[int]) -> dict[Part, list[int]]:
+    """Orders by the part in which they are entered, unless that is in a gap."""
+    entering, found = [part for part in parts if part.summary.first_order_id], dict[Part, list[int]]()
+    for order_id in order_ids:
+        if place := bisect_right(entering, order_id, key=lambda part: part.summary.first_order_id):
+            found.setdefault(entering[place - 1], []).append(order_id)
+    return found
+
+
+def _with_old_orders(view: View, parts: Sequence[Part], order_ids: Sequence[int]) -> list[Part]:
+    """The parts that may have reports of orders that were entered before them."""
     if not order_ids:
         return []
-    first, last = min(order_ids), max(order_ids)
-    start = max((place for place, part in enumerate(parts) if 0 < part.summary.first_order_id <= first), default=0)
-    entering = {part for part in parts[start:] if 0 < part.summary.first_order_id <= last}
-    later = [part for part in parts[start:] if part not in entering]
-    found = entering.union(view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later))
-    return [part for part in parts[start:] if part in found]
+    later = _overlapping(parts, Match(key=ANY, first_order_id=min(order_ids)))
+    return view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later)
 
 
 def _find_order(view: View, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from heapq import merge
 from typing import Final
 
 from matchengine.exchange.types import MAX_INT64
@@ -47,11 +48,6 @@ class Retention:
 
     def cut(self, view: View, now_ns: int) -> tuple[int, int]:
         """The index up to which the entries go, and the exchange's time at it."""
-        ends = sorted(
-            [(gap.until, gap.time, 0) for gap in view.missing]
-            + [(each.summary.until, each.summary.time, each.disk_bytes) for each in view.segments]
-            + [(each.entry + 1, each.time, each.disk_bytes) for each in view.checkpoints]
-        )
         stops = [(each.entry, each.time) for each in view.checkpoints]
         by_age = by_size = (view.dropped, view.dropped_time)
         for index, time in stops:
@@ -59,7 +55,12 @@ class Retention:
                 break
             by_age = (index, time)
         excess = view.disk_bytes - self.max_bytes
-        for index, time, size in ends:
+        # A checkpoint goes with the entry behind it, and a catalog with its last member.
+        for index, time, size in merge(
+            ((each.summary.until, each.summary.time, each.disk_bytes) for each in view.segments),
+            ((each.entry + 1, each.time, each.disk_bytes) for each in view.checkpoints),
+            sorted((each.last.until, each.last.time, each.disk_bytes) for each in view.catalogs),
+        ):
             if excess <= 0:
                 break
             by_size, excess = (min(index, view.durable), time), excess - size
@@ -72,15 +73,17 @@ class Retention:
 def mergeable(view: View, table_bytes: int) -> Iterator[list[Segment]]:
     """Stretches of small segments to which nothing will be added, each for one segment of at most ``table_bytes``."""
     stops = {each.entry for each in view.checkpoints}
+    # A large segment is not written again for the sake of a small one.
+    small = [each for each in view.segments if 2 * each.summary.size <= table_bytes]
     some, size = list[Segment](), 0
-    for segment in view.segments:
+    for segment in small:
         # Empty segments count too, so that their number stays bounded.
-        more = max(segment.summary.size, table_bytes // 64)
-        after = segment.summary.after
+        more, after = max(segment.summary.size, table_bytes // 64 + 1), segment.summary.after
         if some and (size + more > table_bytes or after != some[-1].summary.until or after in stops):
-            # A large segment is not written again for the sake of a small one.
-            if len(some) > 1 and 2 * max(each.summary.size for each in some) <= table_bytes:
+            if len(some) > 1:
                 yield some
             some, size = [], 0
         some.append(segment)
         size += more
+    if len(some) > 1 and some[-1] is not view.segments[-1]:
+        yield some
