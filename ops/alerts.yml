@@ -124,6 +124,7 @@ groups:
         expr: >-
           matchengine_disk_free_bytes < (matchengine_journal_limit_bytes > 0) - matchengine_journal_bytes + 2e9
           or predict_linear(matchengine_disk_free_bytes[6h], 3 * 86400) < 0 and matchengine_journal_limit_bytes == 0
+          and matchengine_journal_bytes > 0
         for: 5m
         labels: {severity: warning}
         annotations:

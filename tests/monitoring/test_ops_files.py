@@ -156,6 +156,10 @@ def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     ]
     # If all nodes are down, there are no metrics of theirs.
     tests.append(rule_test("NoLeader", {f'up{{instance="{node}"}}': "0x40" for node in "abc"}, fires=True))
+    # Without a limit, only the growth tells.
+    unlimited = three("journal_limit_bytes", "0x40") | three("journal_bytes", "1e9+1e7x40")
+    for free, fires in (("1e11-1e7x40", True), ("1e11-1e3x40", False)):
+        tests.append(rule_test("JournalOutgrowsDisk", unlimited | three("disk_free_bytes", free), fires=fires))
     file = tmp_path / "test.json"
     file.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": "15s", "tests": tests}))
     done = subprocess.run([promtool, "test", "rules", file], capture_output=True, text=True, check=False)

@@ -30,6 +30,7 @@ from matchengine.venue.server import journal_upkeep
 
 #: The only voter cannot lose an election.
 TIMING = Timing("test", 10, 20, 100, 100, 100, 10)
+UNLIMITED = Retention()
 BOTH = pytest.mark.parametrize("engine", ["matchengine", pytest.param("hashicorp", marks=pytest.mark.long)])
 
 
@@ -39,11 +40,11 @@ class Venue:
     def __init__(self, directory, engine):
         self.directory, self.engine, self.nodes, self.trades = directory, engine, {}, 0
 
-    async def start(self, name, *, is_on=True, address="", **more):
+    async def start(self, name, *, retention=UNLIMITED, address="", **more):
         address = address or (self.nodes[name].config.address if name in self.nodes else free_addresses(1)[0])
         more |= {"bootstrap": name == "a", "timing": TIMING, "engine": self.engine, "trailing_entries": 0}
         config = NodeConfig(name, address, self.directory / name, **more)
-        exchange = RecordedExchange(retention=Retention() if is_on else None)
+        exchange = RecordedExchange(retention=retention)
         node = self.nodes[name] = RaftNode(config, SessionMachine(exchange), [serve(exchange_services)])
         await node.start()
         if name == "a":
@@ -168,6 +169,7 @@ def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(play, engine, m
         await venue.join("b")
         assert venue.nodes["b"].machine.inner.keeper.owner.first_entry > 0
         await venue.has_everything("b")
+        assert venue.nodes["a"].cluster_id in (venue.directory / "b/journal/owner.json").read_text()
         await venue.snapshot("b")
         await venue.nodes["b"].stop()
         await venue.trade()
@@ -222,7 +224,7 @@ def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_less_of
 
 def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_checkpoint(play):
     async def scenario(venue):
-        await venue.start("a", is_on=False)
+        await venue.start("a", retention=None)
         await venue.trade()
         await venue.snapshot()
         assert not (venue.directory / "a/journal").exists()
@@ -242,6 +244,30 @@ def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_checkpoint
             assert (oldest.index, engine.totals()) == (old.dropped, (0, 4, 2))
             with pytest.raises(grpc.aio.AioRpcError, match="keeps no checkpoint at entry 1"):
                 await stub.Checkpoint(pb.CheckpointRequest(index=1)).read()
+
+    play(scenario)
+
+
+def test_a_peer_without_a_journal_is_waited_for(play, monkeypatch, caplog):
+    async def scenario(venue):
+        with monkeypatch.context() as older:
+            older.setattr("matchengine.venue.server.add_JournalServicer_to_server", lambda *_: None)
+            await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        await venue.join("b")
+        await until(lambda: "a: it has no journal; upgrade it" in caplog.text)
+        assert (await venue.status("b")).missing
+        await venue.restart("a")
+        await venue.has_everything("b")
+
+    play(scenario)
+
+
+def test_a_disk_that_is_smaller_than_the_retention_is_told_at_the_start(play, caplog):
+    async def scenario(venue):
+        await venue.start("a", retention=Retention(max_bytes=2**60))
+        await until(lambda: "make room, or lower --journal-size" in caplog.text)
 
     play(scenario)
 

@@ -155,6 +155,7 @@ class JournalKeeper(Keeper):
         """Change the journal's files, on any thread but the node's, and apply the retention; raises StorageError."""
 
         def write() -> None:
+            self._save()  # with the cluster's identity, which may have come meanwhile
             change()
             self.journal.tidy(self._time)
 
@@ -169,7 +170,6 @@ class JournalKeeper(Keeper):
 
     def _write_tables(self) -> None:
         self._is_write_asked = False
-        self._save()
         self.journal.write()
 
     def _checkpoint(self, index: Index) -> Job:

@@ -71,7 +71,8 @@ class JournalRepair:
             await self._copy_batches(stub, after, checkpoint.index, since)
             after, since = checkpoint.index, checkpoint.exchange_time
             # Before the batches behind it, because only missing ranges are asked for again.
-            if all(each.entry != after for each in self._journal.view.checkpoints):
+            view = self._journal.view
+            if after >= view.dropped and all(each.entry != after for each in view.checkpoints):
                 async with aclosing(_responses(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
                     chunks = [response.data async for response in responses]
                 await self._write(partial(self._journal.add_checkpoint, after, since, chunks))

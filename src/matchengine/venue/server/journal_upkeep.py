@@ -9,13 +9,17 @@ import shutil
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
+import grpc
+
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.replication.server.errors import streaming, unary
+from matchengine.replication.transport.cluster_calls import for_cluster
+from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
@@ -32,6 +36,8 @@ logger = logging.getLogger(__name__)
 #: How often a node looks for missing ranges, and how long it waits at most before it asks for the same ones again.
 _POLL_S: Final = 0.5
 _MAX_PAUSE_S: Final = 30.0
+#: How long a member may take to say who it is.
+_ASK_S: Final = 5.0
 #: Between the checks of two files, and of the free space.
 _SCRUB_S: Final = 30.0
 _WARN_EVERY_S: Final = 3600.0
@@ -152,22 +158,27 @@ async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]
         others = [each for each in (await node.status()).configuration.servers if each.id != node.config.id]
     except MatchEngineError as error:
         return [str(error)]
-    channels = Channels(node.config.tls, UNREAD_BYTES, cluster=ClusterIdentity(node.cluster_id))
-    try:
-        stubs, absent = {}, {}
+    stubs, absent = {}, {}
+    async with contextlib.AsyncExitStack() as opened:
         # The leader last: its clients would notice the work.
         for server in sorted(others, key=lambda each: each.id == node.leader_id):
-            # Below library level 4, only the id tells a member from a stranger at its address.
-            found = await Admin(channels).try_status(server.address)
-            if found is not None and (found.id, found.cluster_id) == (server.id, node.cluster_id):
-                stubs[server.id] = JournalStub(channels.get(server.address))
+            channel = await opened.enter_async_context(service_channel(server.address, node.tls, UNREAD_BYTES))
+            if await _is_member(channel, server.id, node.cluster_id):
+                stubs[server.id] = JournalStub(for_cluster(channel, lambda: node.cluster_id))
             else:
                 absent[server.id] = "it does not answer"
         repair = JournalRepair(keeper.journal, write)
         failures = absent | await repair.copy_from(stubs, None if absent else keeper.owner.first_entry)
-    finally:
-        await channels.close()
     return [f"{name}: {reason}" for name, reason in failures.items()]
+
+
+async def _is_member(channel: grpc.aio.Channel, server_id: str, cluster_id: str) -> bool:
+    """Below library level 4, only the id tells a member from a stranger at its address."""
+    try:
+        found = await ClusterStub(channel).Status(StatusRequest(), timeout=_ASK_S)
+    except grpc.aio.AioRpcError:
+        return False
+    return (found.id, found.cluster_id) == (server_id, cluster_id)
 
 
 # --- checks --------------------------------------------------------------------------------
