@@ -117,7 +117,7 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directo
 
     fruitless, failures = 0, {}
     try:
-        with _progress("copying the journal") as show:
+        with progress("copying the journal") as show:
             while (missing := journal.view.missing) and fruitless < _FRUITLESS_ROUNDS:
                 await asyncio.sleep(_PAUSE_S if fruitless else 0)
                 sources = await backup_sources(Admin(channels), addresses)
@@ -133,7 +133,7 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directo
 
 
 @contextmanager
-def _progress(text: str) -> Iterator[Callable[[int, int], None]]:
+def progress(text: str) -> Iterator[Callable[[int, int], None]]:
     """A function that shows how much is done of how much, if stderr is a terminal."""
     console = Console(stderr=True)
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
@@ -173,7 +173,7 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
         if directory.exists():  # from an attempt that has failed
             shutil.rmtree(directory)
         if header.state_bytes is not msgspec.UNSET:
-            with _progress("restoring the journal") as show:
+            with progress("restoring the journal") as show:
                 unpack_files(file, directory, show)
         journal = Journal.open(OsFileSystem(), directory, on_damage=complain)
         Owner(id, machine.cluster_id).save(OsFileSystem(), directory)

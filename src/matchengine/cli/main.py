@@ -44,6 +44,7 @@ for _name, _place in {
     "cluster": "cluster:app",
     "backup": "backup:backup",
     "restore": "backup:restore",
+    "audit": "audit:audit",
     "trace": "trace:trace",
     "log": "raft_log:app",
     "session": "session:app",

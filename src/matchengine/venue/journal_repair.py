@@ -73,7 +73,7 @@ class JournalRepair:
             # Before the batches behind it, because only missing ranges are asked for again.
             view = self._journal.view
             if after >= view.dropped and all(each.entry != after for each in view.checkpoints):
-                async with aclosing(_responses(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
+                async with aclosing(responses_of(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
                     chunks = [response.data async for response in responses]
                 await self._write(partial(self._journal.add_checkpoint, after, since, chunks))
         await self._copy_batches(stub, after, until, since)
@@ -84,7 +84,7 @@ class JournalRepair:
             request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True)
             parts, size, whole, gap = list[pb.JournalBatch](), 0, after, None
             # A stream for each segment, because the node would hold its next responses while this one is written.
-            async with aclosing(_responses(stub.Batches(request))) as responses:
+            async with aclosing(responses_of(stub.Batches(request))) as responses:
                 async for response in responses:
                     if response.complete_since:
                         gap = response
@@ -95,13 +95,14 @@ class JournalRepair:
                     if size >= TABLE_BYTES and whole > after:
                         break
             if whole > after:
-                await self._write(partial(self._journal.fill, after, whole, _batches(parts, whole), since))
+                await self._write(partial(self._journal.fill, after, whole, whole_batches(parts, whole), since))
             elif gap is None:
                 return
             after, since = (whole, 0) if gap is None else (gap.index, gap.complete_since - 1)
 
 
-async def _responses(call: Any) -> AsyncGenerator[Any]:
+async def responses_of(call: Any) -> AsyncGenerator[Any]:
+    """The responses of a stream, which ends with them; TimeoutError if the node is silent."""
     try:
         while (response := await asyncio.wait_for(call.read(), _RESPONSE_S)) is not grpc.aio.EOF:
             yield response
@@ -109,7 +110,7 @@ async def _responses(call: Any) -> AsyncGenerator[Any]:
         call.cancel()
 
 
-def _batches(parts: Sequence[pb.JournalBatch], until: int) -> Iterator[Batch]:
+def whole_batches(parts: Sequence[pb.JournalBatch], until: int) -> Iterator[Batch]:
     """The batches up to an index, each in one piece."""
     pieces: list[pb.JournalBatch] = []
     for part in parts:

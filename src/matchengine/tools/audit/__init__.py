@@ -1,0 +1,1 @@
+"""The audit: executes the commands of a journal again, and compares the results."""

@@ -1,0 +1,229 @@
+"""Executes the commands of a journal again, range by range, and writes a backup of where it has stopped.
+
+Rules of this file.  An entry is confirmed only if it was executed on a known state, with the results that the journal
+has.  Memory holds the exchange, one snapshot of it, and a few batches.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Sequence
+from contextlib import aclosing
+from datetime import UTC, datetime
+from enum import StrEnum
+from pathlib import Path
+
+import msgspec
+
+from matchengine.errors import CorruptionError, NewerVersionError
+from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.types import MAX_INT64
+from matchengine.replication.backends.cluster_identity import new_identity
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
+from matchengine.replication.storage.backup_file import BackupHeader, backup_chunks, write_backup
+from matchengine.tools.audit.differences import Difference, first_difference
+from matchengine.tools.audit.sources import Source, StateHash
+from matchengine.venue.exchange_machine import ExchangeStateMachine
+from matchengine.venue.journal.records import Batch, pack_marks
+
+
+class Verdict(StrEnum):
+    """What an audit says of a range of entries."""
+
+    CONFIRMED = "confirmed"
+    DROPPED = "no longer kept"
+    SKIPPED = "not asked for"
+    MISSING = "missing in this journal"
+    NO_CHECKPOINT = "no checkpoint to begin from"
+    BEHIND_DIFFERENCE = "from the difference on"
+
+
+class Range(msgspec.Struct):
+    """The log entries from ``first`` to ``last``."""
+
+    first: int
+    last: int
+    verdict: Verdict
+
+
+class Findings(msgspec.Struct):
+    """``ranges`` cover all entries of the journal, and ``hashes`` are those that are equal to the audit's.
+
+    ``seeded_batches`` are those of the confirmed ``batches`` in which some fields of reports could not be compared.
+    """
+
+    ranges: list[Range] = []
+    batches: int = 0
+    seeded_batches: int = 0
+    hashes: list[StateHash] = []
+    difference: Difference | None = None
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether something is confirmed, and so is all that is asked for within the retention."""
+        verdicts = {each.verdict for each in self.ranges}
+        return verdicts - {Verdict.DROPPED, Verdict.SKIPPED} == {Verdict.CONFIRMED}
+
+
+class Audit:
+    """Of the entries of ``source`` before the exchange time ``until``, from its last checkpoint before ``since``.
+
+    ``on_progress`` gets the entries that are done, and their number.
+    """
+
+    def __init__(
+        self,
+        source: Source,
+        since: int = 0,
+        until: int = MAX_INT64,
+        on_progress: Callable[[int, int], None] = lambda _done, _total: None,
+    ) -> None:
+        self.findings = Findings()
+        #: The last entry that has a verdict.
+        self.index = 0
+        #: The state behind it, if that is known.
+        self.exchange: ExchangeStateMachine | None = _new_exchange()
+        self._source, self._since, self._until, self._on_progress = source, since, until, on_progress
+        self._first = 0
+
+    async def run(self) -> None:
+        """Fill ``findings``.  Then ``exchange`` is the state at ``until``, behind the entry ``index``, or None."""
+        source = self._source
+        times = {each.entry: each.time for each in source.checkpoints}
+        self._first = max((entry for entry, time in times.items() if time < self._since), default=source.dropped)
+        for until, verdict in ((source.dropped, Verdict.DROPPED), (self._first, Verdict.SKIPPED)):
+            if min(until, source.end) > self.index:
+                self._pass(min(until, source.end), verdict)
+        stops = {*times, *(each.entry for each in source.hashes), source.end}
+        for stop in sorted(each for each in stops if self._first <= each <= source.end):
+            is_late = times.get(stop, 0) >= self._until
+            if not await self._reach(stop) or (self.exchange is None and is_late):
+                break
+            checkpoint = await self._restored(stop) if stop in times else None
+            if self.exchange is not None:
+                own = [] if checkpoint is None else [StateHash(stop, "a checkpoint", checkpoint.state_hash().hex())]
+                if not self._has_hashes(self.exchange, own):
+                    break
+            elif checkpoint is not None:
+                self.exchange = checkpoint
+                if not self._has_hashes(checkpoint, []):
+                    break
+            del checkpoint
+        if self.findings.difference is not None:
+            self.exchange = None
+        if self.index < source.end:
+            verdict = Verdict.SKIPPED if self.findings.difference is None else Verdict.BEHIND_DIFFERENCE
+            self.findings.ranges.append(Range(self.index + 1, source.end, verdict))
+
+    async def _reach(self, stop: int) -> bool:
+        """Give the entries up to ``stop`` a verdict; False if a difference or the time ``until`` comes first."""
+        if self.exchange is not None and self.index < stop:
+            async with aclosing(self._source.batches(self.index, stop)) as stream:
+                async for found in stream:
+                    if found.complete_since:
+                        self._pass(found.until, Verdict.MISSING)
+                        break
+                    if not self._confirm(self.exchange, found.batches):
+                        return False
+                    self._note(found.until, Verdict.CONFIRMED)
+        if self.index < stop:
+            self._pass(stop, Verdict.NO_CHECKPOINT)
+        return True
+
+    def _confirm(self, exchange: ExchangeStateMachine, batches: Sequence[Batch]) -> bool:
+        entry = number = 0
+        for kept in batches:
+            entry, number = kept.index, number + 1 if kept.index == entry else 1
+            if kept.time >= self._until:
+                self._note(entry - 1, Verdict.CONFIRMED)
+                return False
+            executed = _executed(exchange, kept)
+            self.findings.difference = first_difference(kept, executed, number)
+            if self.findings.difference is not None:
+                self._note(entry - 1, Verdict.CONFIRMED)
+                return False
+            self.findings.batches += 1
+            self.findings.seeded_batches += b"".join(kept.reports) != b"".join(executed.reports)
+        return True
+
+    def _has_hashes(self, exchange: ExchangeStateMachine, more: list[StateHash]) -> bool:
+        """Whether the state has all hashes that are known for this entry."""
+        hashes = [*more, *(each for each in self._source.hashes if each.entry == self.index)]
+        own = exchange.state_hash().hex() if hashes else ""
+        for each in hashes:
+            if each.value != own:
+                self.findings.difference = Difference(
+                    entry=each.entry, record=each.owner, field="the state hash", kept=each.value, executed=own
+                )
+                return False
+            self.findings.hashes.append(each)
+        return True
+
+    async def _restored(self, index: int) -> ExchangeStateMachine | None:
+        if (chunks := await self._source.snapshot(index)) is None:
+            return None
+        exchange = _new_exchange()
+        try:
+            exchange.restore(chunks)
+        except ValueError as error:
+            raise CorruptionError(f"{self._source.name}: the checkpoint of entry {index}: {error}") from error
+        return exchange
+
+    def _pass(self, until: int, verdict: Verdict) -> None:
+        """Go on behind entries that are not executed, so that the state is not known."""
+        self.exchange = None
+        self._note(until, verdict)
+
+    def _note(self, until: int, verdict: Verdict) -> None:
+        ranges = self.findings.ranges
+        if until > self.index:
+            if not ranges or ranges[-1].verdict is not verdict:
+                ranges.append(Range(self.index + 1, until, verdict))
+            ranges[-1].last = self.index = until
+            self._on_progress(max(until - self._first, 0), self._source.end - self._first)
+
+
+def _new_exchange() -> ExchangeStateMachine:
+    return ExchangeStateMachine(secrets.randbits(63), is_recorded=True)
+
+
+def _executed(exchange: ExchangeStateMachine, kept: Batch) -> Batch:
+    """What a node would append to its journal for this command."""
+    if kept.level > NEWEST_LEVEL:
+        raise NewerVersionError(
+            f"entry {kept.index}: its machine level is {kept.level}, and this version executes up to {NEWEST_LEVEL}; "
+            "audit with the version of the nodes"
+        )
+    engine = exchange.engine
+    # A level never falls; one that does is a difference.
+    level = max(kept.level, engine.level)
+    entry = Entry(kept.index, 0, data=kept.command, appended_at=kept.appended_at, level=level, client=kept.client)
+    exchange.apply([entry])
+    engine.take_phases()
+    return msgspec.structs.replace(
+        kept,
+        level=level,
+        time=engine.time,
+        reports=engine.take_full_reports(),
+        updates=engine.take_updates(),
+        marks=pack_marks(engine.take_sequences(), kept.index, engine.time),
+    )
+
+
+def write_moment(path: Path, exchange: ExchangeStateMachine, index: int, members: Sequence[str] = ()) -> BackupHeader:
+    """Write a backup of an exchange that has executed the entries up to ``index``; it has no sessions."""
+    machine, engine = SessionMachine(exchange), exchange.engine
+    levels = Levels(machine.newest_levels.library, engine.level)
+    machine.apply([Entry(index, 1, data=raise_levels_envelope(levels, new_identity()), appended_at=engine.time)])
+    header = BackupHeader(
+        index=index,
+        term=1,
+        state_hash=machine.state_hash().hex(),
+        time=datetime.fromtimestamp(engine.time // 10**9, UTC).isoformat(),
+        level=str(levels),
+        node="audit",
+        members=tuple(members),
+    )
+    return write_backup(path, lambda file: file.writelines(backup_chunks(header, machine.snapshot())))

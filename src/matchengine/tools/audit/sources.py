@@ -1,0 +1,193 @@
+"""The journals that an audit reads: that of a running node, of a data directory, and of a backup."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+from contextlib import aclosing, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, NamedTuple
+
+import grpc
+import msgspec
+
+from matchengine.errors import MatchEngineError
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.backup import backup_sources
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.grpc_calls import failure_text
+from matchengine.replication.storage.backup_file import read_header, unpack_files
+from matchengine.replication.storage.files import OsFileSystem
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.journal.block_files import DamageError
+from matchengine.venue.journal.cursors import Batches, batches_after
+from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.view import Checkpoint
+from matchengine.venue.journal_keeper import DIRECTORY
+from matchengine.venue.journal_repair import responses_of, whole_batches
+
+#: A node hashes its whole state before it answers.
+_ANSWER_S: Final = 60.0
+_READ_BYTES: Final = 2**20
+
+
+class StateHash(NamedTuple):
+    """What ``owner``, a node, a backup or a checkpoint, has for the state behind a log entry; hexadecimal."""
+
+    entry: int
+    owner: str
+    value: str
+
+
+@dataclass(frozen=True)
+class Source:
+    """A journal up to the log index ``end``, whose entries up to ``dropped`` are beyond the retention.
+
+    ``batches(after, until)`` ends with the first gap.  ``snapshot(index)`` is None for a checkpoint that is gone.
+    """
+
+    name: str
+    dropped: int
+    end: int
+    checkpoints: Sequence[Checkpoint]
+    batches: Callable[[int, int], AsyncGenerator[Batches]]
+    snapshot: Callable[[int], Awaitable[list[bytes] | None]]
+    hashes: Sequence[StateHash] = ()
+    #: The ids of the cluster's nodes.
+    members: Sequence[str] = ()
+
+
+# --- a running cluster ---------------------------------------------------------------------
+
+
+async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "") -> Source:
+    """The journal of the node with this id, or else of a follower that lacks least; with the hashes of all nodes."""
+    admin, kept, failures = Admin(channels), {}, []
+    answering = await backup_sources(admin, addresses)
+    statuses = {address: status for address in answering if (status := await admin.try_status(address))}
+    named = [address for address, status in statuses.items() if node in ("", status.id)]
+    if node and not named:
+        raise MatchEngineError(f"--node: {node!r} does not answer; {', '.join(s.id for s in statuses.values())} do")
+    for address in named:
+        try:
+            kept[address] = await JournalStub(channels.get(address)).Status(
+                pb.JournalStatusRequest(), timeout=_ANSWER_S
+            )
+        except grpc.aio.AioRpcError as error:
+            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
+            failures.append(f"{address} has no journal; upgrade it" if is_older else failure_text(address, error))
+    if not kept:
+        raise MatchEngineError(f"no node gives its journal: {'; '.join(failures)}")
+    chosen = min(kept, key=lambda address: kept[address].complete_after)
+    stub, own = JournalStub(channels.get(chosen)), statuses[chosen]
+    others = [each for each, status in statuses.items() if each != chosen and status.cluster_id == own.cluster_id]
+    # The chosen node comes last, so that it has executed what the others have.
+    found = await asyncio.gather(*(_hash_of(admin, each) for each in others), return_exceptions=True)
+    with _reading(own.id):
+        last = await _hash_of(admin, chosen)
+        listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_ANSWER_S)
+    return Source(
+        f"node {own.id}",
+        kept[chosen].dropped,
+        last.entry,
+        [Checkpoint(each.index, each.exchange_time, each.bytes) for each in listed.checkpoints],
+        partial(_batches_of, stub, own.id),
+        partial(_snapshot_of, stub, own.id),
+        [last, *(each for each in found if isinstance(each, StateHash))],
+        [server.id for server in (await admin.configuration(chosen)).servers],
+    )
+
+
+async def _hash_of(admin: Admin, address: str) -> StateHash:
+    status = await admin.status(address, state_hash=True, timeout_s=_ANSWER_S)
+    return StateHash(status.applied_index, f"node {status.id}", status.state_hash.hex())
+
+
+@contextmanager
+def _reading(node: str) -> Iterator[None]:
+    try:
+        yield
+    except grpc.aio.AioRpcError as error:
+        raise MatchEngineError(f"{failure_text(f'node {node}', error)}; begin again") from error
+    except TimeoutError:
+        raise MatchEngineError(f"node {node} sends nothing any more; begin again") from None
+
+
+async def _batches_of(stub: JournalStub, node: str, after: int, until: int) -> AsyncGenerator[Batches]:
+    request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True)
+    parts: list[pb.JournalBatch] = []
+    with _reading(node):
+        async with aclosing(responses_of(stub.Batches(request))) as responses:
+            async for response in responses:
+                parts += response.batches
+                if response.index > after:
+                    after = response.index
+                    yield Batches([*whole_batches(parts, after)], after, response.complete_since)
+                    parts = [part for part in parts if part.index > after]
+
+
+async def _snapshot_of(stub: JournalStub, node: str, index: int) -> list[bytes] | None:
+    with _reading(node):
+        try:
+            async with aclosing(responses_of(stub.Checkpoint(pb.CheckpointRequest(index=index)))) as responses:
+                return [response.data async for response in responses]
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.NOT_FOUND:
+                return None
+            raise
+
+
+# --- files ---------------------------------------------------------------------------------
+
+
+@contextmanager
+def of_path(path: Path, on_damage: Callable[[str], None]) -> Iterator[Source]:
+    """The journal in a data directory or in a backup, which stay as they are; ValueError if there is none."""
+    with TemporaryDirectory(prefix="matchengine-audit-") as folder:
+        copy, header = Path(folder), None
+        if not path.is_dir():
+            header = read_header(path)
+            if header.state_bytes is msgspec.UNSET:
+                raise ValueError(f"{path}: the backup has no journal; `matchengine backup --journal` makes one with it")
+            unpack_files(path, copy, lambda _done, _total: None)
+        elif (path / DIRECTORY).is_dir():
+            # A journal that is opened renames and removes what it cannot use: here only the links.
+            for file in (path / DIRECTORY).iterdir():
+                (copy / file.name).symlink_to(file.resolve())
+        else:
+            raise ValueError(f"{path}: it has no {DIRECTORY}/; give the data directory of a node, or a backup")
+        journal = Journal.open(
+            OsFileSystem(), copy, on_damage=lambda text: on_damage(text.replace(folder, str(path / DIRECTORY)))
+        )
+        if header is None:
+            yield of_journal(str(path), journal)
+        else:
+            if journal.view.durable < header.index:
+                journal.stand_at(header.index, journal.view.tables[-1].summary.time)
+            hashes = [StateHash(header.index, "the backup", header.state_hash)]
+            yield of_journal(str(path), journal, hashes, header.members)
+
+
+def of_journal(name: str, journal: Journal, hashes: Sequence[StateHash] = (), members: Sequence[str] = ()) -> Source:
+    """A journal that this process has open."""
+
+    async def batches(after: int, until: int) -> AsyncGenerator[Batches]:
+        while after < until:
+            found = await asyncio.to_thread(journal.read, batches_after, after, until, _READ_BYTES)
+            assert found is not None
+            yield found
+            after = until if found.complete_since else found.until
+
+    async def snapshot(index: int) -> list[bytes] | None:
+        try:
+            return await asyncio.to_thread(list, journal.read_checkpoint(index))
+        except DamageError:
+            return None
+
+    view = journal.view
+    end = view.tables[-1].summary.until
+    return Source(name, view.dropped, end, view.checkpoints, batches, snapshot, hashes, members)
