@@ -94,6 +94,7 @@ _NOT_OFFERED: Final = {
 DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 211})
 #: The types of orders that need a field.  In all others, 0 there stands for "none".
 _NEEDED_BY: Final = {44: ("2", "4"), 99: ("3", "4"), 110: (), 211: ()}
+_NEVER_ZERO: Final = frozenset({*_NEEDED_BY, 111})
 
 
 def check_account(message: Message, settings: SessionSettings) -> None:
@@ -123,12 +124,15 @@ def plain_request(message: Message) -> Message:
     # Whatever else a request to cancel says, the order is safer without it.
     if message.type == "F":
         return message
-    _check_offered(message)
     values = dict(message.values)
-    for tag in DECIMALS.intersection(values):
-        values[tag] = plain_number(values[tag])
-        if tag in _NEEDED_BY and is_zero(values[tag]) and values.get(40) not in _NEEDED_BY[tag]:
-            del values[tag]
+    for tag in _tags_to_check(tuple(values)):
+        value = values[tag]
+        if tag in DECIMALS:
+            values[tag] = plain_number(value)
+            if tag in _NEVER_ZERO and is_zero(value):
+                _drop_zero(values, tag)
+        elif tag not in _OFFERED or value not in _OFFERED[tag][1]:
+            _check_offered(message, tag)
     if 18 in values and (instructions := set(values.pop(18).split()) - _IDLE_INSTRUCTIONS):
         if unknown := instructions - _INSTRUCTIONS:
             raise ValueError(f"ExecInst(18) {min(unknown)} is not one of {', '.join(sorted(_INSTRUCTIONS))}")
@@ -144,16 +148,27 @@ def check_values(message: Message, offered: Mapping[int, tuple[str, list[str]]])
             raise ValueError(f"{name}({tag}) {values[tag][:40]} is not one of {', '.join(some)}")
 
 
-def _check_offered(message: Message) -> None:
-    check_values(message, _OFFERED)
-    values = message.values
-    for tag in _NOT_OFFERED.keys() & values.keys():
-        if not is_zero(values[tag]):
-            raise ValueError(f"{_NOT_OFFERED[tag]}({tag}) {values[tag][:40]} is not offered; leave the field out")
-    if 111 in values and is_zero(values[111]):
+# The messages of a client have few shapes.
+@lru_cache(maxsize=256)
+def _tags_to_check(tags: tuple[int, ...]) -> list[int]:
+    """Those of a message's tags whose values can keep it from being executed as it is."""
+    return [tag for tag in tags if tag in DECIMALS or tag in _OFFERED or tag in _NOT_OFFERED or tag > LAST_TAG]
+
+
+def _drop_zero(values: dict[int, str], tag: int) -> None:
+    """Remove a field whose 0 stands for "none"."""
+    if tag == 111:
         raise ValueError("MaxFloor(111) 0 would hide the whole order; leave the field out, or show a part")
-    if (tag := max(values)) > LAST_TAG:
+    if values.get(40) not in _NEEDED_BY[tag]:
+        del values[tag]
+
+
+def _check_offered(message: Message, tag: int) -> None:
+    check_values(message, _OFFERED)
+    if tag > LAST_TAG:
         raise ValueError(f"tag {tag} is not a field of FIX 4.4, and could change the order; leave it out")
+    if not is_zero(value := message.values[tag]):
+        raise ValueError(f"{_NOT_OFFERED[tag]}({tag}) {value[:40]} is not offered; leave the field out")
 
 
 # Orders of one time have few prices and quantities.
@@ -173,15 +188,20 @@ def command_of(message: Message, settings: SessionSettings, make: Callable[..., 
     if settings.is_read_only:
         raise ValueError("this session is read-only: it cannot send, change or cancel orders")
     check_account(message, settings)
-    account, prevention = settings.account, {"self_trade": int(settings.self_trade)} if settings.self_trade else {}
+    account = settings.account
     if message.type == "D":
-        return make(account=account, new_order=_order(message) | prevention)
+        return make(account=account, new_order=_preventing(_order(message), settings))
     symbol = message.get(55)
     if message.type == "F":
         return make(account=account, symbol=symbol, cancel={"orig_text_id": message.get(41)})
     if message.type == "G":
-        return make(account=account, symbol=symbol, replace=_replacement(message) | prevention)
+        return make(account=account, symbol=symbol, replace=_preventing(_replacement(message), settings))
     return make(account=account, symbol=symbol, cancel_all=_mass_cancel(message))
+
+
+def _preventing(order: _Fields, settings: SessionSettings) -> _Fields:
+    """An order or a replacement with the session's self-trade prevention."""
+    return order | {"self_trade": int(settings.self_trade)} if settings.self_trade else order
 
 
 def _order(message: Message) -> _Fields:

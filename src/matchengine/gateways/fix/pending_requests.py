@@ -40,19 +40,14 @@ class FixRequest(msgspec.Struct, eq=False, gc=False):
         """Those of its order if they are known, or else those that it names."""
         return self.order_terms or terms_of(plain_request(self.message))
 
-    @property
-    def first_report(self) -> tuple[str, str]:
-        """The ExecType and the name by which the first report is found."""
-        kind, tag = FIRST_REPORTS[self.message.type]
-        return kind, self.message.values[tag]
-
 
 class PendingRequests:
     """The requests in their order, and by their first reports."""
 
     def __init__(self) -> None:
         self._requests: dict[tuple[str, str], list[FixRequest]] = {}
-        self._in_order: OrderedDict[FixRequest, None] = OrderedDict()
+        #: With the ExecType and the name by which the first report of each is found.
+        self._in_order: OrderedDict[FixRequest, tuple[str, str]] = OrderedDict()
         self._has_released = asyncio.Event()
 
     def __iter__(self) -> Iterator[FixRequest]:
@@ -60,8 +55,9 @@ class PendingRequests:
 
     def add(self, request: FixRequest) -> None:
         """Note a request that is about to be executed."""
-        self._requests.setdefault(request.first_report, []).append(request)
-        self._in_order[request] = None
+        kind, tag = FIRST_REPORTS[request.message.type]
+        self._in_order[request] = key = kind, request.message.values[tag]
+        self._requests.setdefault(key, []).append(request)
         if len(self._in_order) > _MOST_PENDING:
             self.remove(next(iter(self)))
 
@@ -81,13 +77,13 @@ class PendingRequests:
 
     def remove(self, request: FixRequest) -> None:
         """Forget a request whose report has come, or will not come."""
-        if request in self._in_order:
-            del self._in_order[request]
-            key = request.first_report
-            self._requests[key].remove(request)
-            if not self._requests[key]:
+        if (key := self._in_order.pop(request, None)) is not None:
+            equal = self._requests[key]
+            equal.remove(request)
+            if not equal:
                 del self._requests[key]
-        self.release(request)
+        if request.is_held:
+            self.release(request)
 
     async def until_released(self, request: FixRequest) -> None:
         """Return when a request is released or removed."""
