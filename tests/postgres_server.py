@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -14,18 +13,11 @@ from pathlib import Path
 
 import psycopg
 
+from matchengine.tools.chaos.database import find_server
 from missing import skip_unless_required
 
 #: The only user that needs a password.
 GUARDED = "guarded"
-
-
-def find_programs():
-    """The directory of the server's programs, which Debian keeps out of PATH."""
-    found = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
-    if found is None:
-        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
-    return Path(found).resolve().parent
 
 
 class PostgresServer:
@@ -68,7 +60,9 @@ class PostgresServer:
 @contextmanager
 def postgres_server():
     """A running server; skips the test if there is no PostgreSQL."""
-    programs = find_programs()
+    programs = find_server()
+    if programs is None:
+        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
     # Not in a directory of pytest, which only its owner may enter, and whose name may be too long for a socket.
     with tempfile.TemporaryDirectory(prefix="postgres-") as directory:
         server = PostgresServer(programs, Path(directory))

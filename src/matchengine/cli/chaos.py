@@ -36,6 +36,7 @@ def chaos(
     json: Json = False,
     work_dir: Path | None = None,
     history: Path | None = None,
+    postgres: str = "",
     inside: Annotated[bool, _HIDDEN] = False,
 ) -> int:
     """Run real processes under real faults while clients trade and read, then check the whole history.
@@ -43,8 +44,9 @@ def chaos(
     Example: `matchengine chaos --minutes 1 --seed 7`
 
     Requires root and iproute2: every node gets its own network namespace and a small disk.  Progress is printed to
-    stderr.  Exit code 0: no order was lost or executed twice, the history is linearizable, all nodes agree, and no node
-    ended by itself.  1: one of these checks failed or could not be decided.  3: namespaces are not available.
+    stderr.  Exit code 0: no order was lost or executed twice, the history is linearizable, all nodes agree, every route
+    has the same executions, and no process ended by itself.  1: one of these checks failed or could not be decided.
+    3: namespaces are not available.
 
     Parameters
     ----------
@@ -69,6 +71,9 @@ def chaos(
         Directory for the nodes' temporary disks; must be on a disk.
     history
         Write every call with its times and its result to this file, one JSON array per line.
+    postgres
+        URL of a database at a Unix socket, in which the run makes and drops a schema.  By default the run starts a
+        server of its own, if PostgreSQL is installed.
 
     """
     limits = (("minutes", minutes, 0.05, 24 * 60), ("nodes", nodes, 3, 7), ("clients", clients, 1, 64))
@@ -85,7 +90,7 @@ def chaos(
         complain(f"--{error}")
         return Exit.USAGE
     seed = seed or secrets.randbelow(2**31) + 1
-    options = Options(minutes, seed, nodes, clients, rate, backends, work_dir, history, lanes)
+    options = Options(minutes, seed, nodes, clients, rate, backends, work_dir, history, lanes, postgres=postgres)
     if inside:
         stop_at_eof()
         return run_and_print(options, json=json)
@@ -109,7 +114,7 @@ def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> 
     command += ["--faults", faults]
     for name in ("minutes", "seed", "nodes", "clients", "rate"):
         command += [f"--{name}", str(getattr(options, name))]
-    for name in ("work_dir", "history"):
+    for name in ("work_dir", "history", "postgres"):
         value = getattr(options, name)
         command += [f"--{name.replace('_', '-')}", str(value)] if value else []
     return [*command, "--json"] if json else command

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
+from random import Random
 
 from msgspec.structs import replace
 
@@ -26,8 +27,8 @@ FEARED = (
 #: Few, because a node on HashiCorp Raft consists of two processes, which cost more to start.
 KILLS = (Lane("processes", (FaultKind.KILL,), (2.0, 4.0), (0.5, 1.0)),)
 RESTART = (Lane("processes", (FaultKind.KILL_ALL,), (0.0, 0.0), (0.0, 0.0)),)
-#: All faults, one soon after the other.
-ALL = tuple(replace(lane, pause_s=(0.5, 2.0), hold_s=(0.2, 1.5)) for lane in LANES)
+#: What every record has to outlast.
+FOR_THE_RECORD = frozenset({FaultKind.KILL, FaultKind.ROLLING_RESTART, FaultKind.SNAPSHOT_INSTALL, FaultKind.READD})
 #: The tests ask for 100 writes, and a run may count more answers than its report has writes.
 ANSWERS = 200
 NODE = Path(__file__).with_name("faulty_node.py")
@@ -43,15 +44,27 @@ class FaultyEngine(BackendChoice):
         return [python, str(NODE), self.name, *arguments]
 
 
+def hurried(lane: Lane, seed: int) -> Lane:
+    """One fault soon after the other; beside those for the record, two of the others that the seed chooses."""
+    deck = sorted(set(lane.deck))
+    if needed := [kind for kind in deck if kind in FOR_THE_RECORD]:
+        deck = [*needed, *Random(seed).sample([kind for kind in deck if kind not in needed], 2)]
+    return replace(lane, deck=tuple(deck), pause_s=(0.2, 3.0 if lane.name == "network" else 1.0), hold_s=(0.2, 1.5))
+
+
 def options(rule: str, engine: BackendName, seed: int, directory: Path) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
     if engine == BackendName.HASHICORP:
         least = Least(faults=2, answers=ANSWERS, books=1)
-        return Options(0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least)
+        return Options(
+            0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least, with_programs=False
+        )
     if not rule:
-        least = Least(faults=12, answers=ANSWERS, books=2)
-        return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=ALL, least=least)
+        least = Least(faults=12, answers=ANSWERS, books=2, kinds=FOR_THE_RECORD)
+        lanes = tuple(hurried(lane, seed) for lane in LANES)
+        return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=lanes, least=least)
     broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), directory, lanes=FEARED, recovery_s=10, catch_up_s=0)
+    broken = replace(broken, with_programs=False)
     if rule == "orders outlast their time":
         return replace(broken, nodes=1, lanes=())  # it shows without a fault
     if rule == "nothing is committed after a restart":

@@ -140,7 +140,7 @@ def test_netem_shapes_what_leaves_a_host_and_nothing_stays(tc, tmp_path, monkeyp
     routed = []
     monkeypatch.setattr(network, "_batch", lambda where, lines: routed.append(where))
     monkeypatch.setattr(HostNetwork, "_place_relay", lambda self: pytest.fail("there is netem"))
-    monkeypatch.setattr(network, "_NAMES", tmp_path / "names")
+    monkeypatch.setattr(network, "PRIVATE", tmp_path / "names")
     monkeypatch.setattr(network, "_run", tc_alone(network._run))
     built = HostNetwork(["n1", "n2"], Relay(Random(1)))
     built.build()

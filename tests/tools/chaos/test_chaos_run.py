@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from matchengine.tools.chaos.database import find_server
+
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
 SHORT = Path(__file__).with_name("short_run.py")
@@ -45,6 +47,12 @@ def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
     assert report["operations"]["writes"] >= 100 and report["operations"]["reads"] > 0
     assert {"n1", "n2", "n3"} <= set(report["memory"]) <= set(report["disk"]) == {"n1", "n2", "n3", "n4"}
     assert report["feeds"]["books"] >= 2 and report["feeds"]["reports"] > 50
+    assert {"killed", "rolling restart", "caught up by a snapshot", "member re-added, wiped"} <= set(report["faults"])
+    executions = report["executions"]
+    assert executions["total"] >= executions["answered"] > 20 and all(executions["equal"].values())
+    assert sum(route.startswith("query at ") for route in executions["equal"]) >= 3
+    assert {"feed", "FIX session", "FIX trade capture", "REST", "Parquet"} <= set(executions["equal"])
+    assert "PostgreSQL" in executions["equal" if find_server() else "not_compared"]
     assert list(tmp_path.iterdir()) == []
 
 
@@ -57,6 +65,7 @@ def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
     assert report["faults"]["killed"] >= 2
     assert report["operations"]["writes"] >= 100
     assert report["feeds"]["books"] >= 1 and report["feeds"]["reports"] > 100
+    assert [*report["executions"]["equal"].values()] == [True] * 4  # the feed, and the query at each node
 
 
 def not_linearizable(report) -> bool:

@@ -5,7 +5,8 @@ from matchengine.v1 import exchange_pb2 as pb
 
 
 def fill(side, quantity, position):
-    return pb.Report(exec_type="F", ord_status="1", symbol="I1", side=side, last_qty=quantity, position=position)
+    same = {"exec_type": "F", "ord_status": "1", "symbol": "I1", "last_px": "1.00"}
+    return pb.Report(**same, side=side, last_qty=quantity, position=position)
 
 
 def test_positions_follow_from_the_trades():
@@ -15,6 +16,3 @@ def test_positions_follow_from_the_trades():
     assert reports.problems == []
     reports.add(fill(pb.SIDE_SELL, "1", "-2"))
     assert reports.problems == ["account 0 has -2 of I1 after it had -2 and traded -1"]
-    reports.miss()
-    reports.add(fill(pb.SIDE_SELL, "1", "-2"))
-    assert len(reports.problems) == 1

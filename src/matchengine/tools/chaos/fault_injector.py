@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import permutations, product
 from typing import Final, TypeVar
 
+import grpc
 import msgspec
 
+from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import MatchEngineError
 from matchengine.tools.chaos.network import HostNetwork, NetworkHost, Shape
-from matchengine.tools.chaos.nodes import ChaosCluster, Place, occupied
+from matchengine.tools.chaos.nodes import TRAILING_ENTRIES, ChaosCluster, Place, occupied
 from matchengine.tools.chaos.schedule import FaultKind, Lane, ScheduledFault
+from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import Trader, TradingProgress
 
 T = TypeVar("T")
@@ -21,6 +27,8 @@ T = TypeVar("T")
 _LEAST_VOTERS: Final = 3
 #: In this time a reachable node receives enough commands to notice a full disk.
 _FULL_S: Final = 15.0
+#: For each step of a fault that has several.  Other faults may hinder it; then it is not counted.
+_STEP_S: Final = 20.0
 _POLL_S: Final = 0.1
 #: If nothing is acknowledged for so long, the next fault comes all the same.
 _RECOVERY_POLLS: Final = 100
@@ -28,13 +36,18 @@ _FULL_WORDS: Final = ("no space left", "enospc", "errno 28", "disk is full")
 
 
 class FaultInjector:
-    """``done`` counts the injected faults; ``problems`` lists failures that no fault explains."""
+    """``done`` counts the injected faults; ``problems`` lists failures that no fault explains.
+
+    ``programs`` are those beside the nodes, by the fault that kills them.
+    """
 
     def __init__(
         self,
         cluster: ChaosCluster,
         network: HostNetwork,
         traders: Sequence[Trader],
+        subscribers: ChaosSubscribers,
+        programs: Mapping[FaultKind, ChildProcess],
         progress: TradingProgress,
         on_progress: Callable[[str], None],
     ) -> None:
@@ -44,6 +57,9 @@ class FaultInjector:
         self._cluster = cluster
         self._network = network
         self._traders = traders
+        self._subscribers = subscribers
+        self._programs = programs
+        self._killed: ChildProcess | None = None
         self._progress = progress
         self._on_progress = on_progress
 
@@ -65,18 +81,15 @@ class FaultInjector:
                 return
 
     async def watch(self, stop: asyncio.Event) -> None:
-        """Report and restart nodes that ended by themselves."""
+        """Report and restart nodes and programs that ended by themselves."""
         while not await _stopped(stop, _POLL_S):
-            for place in self._cluster.inhabited:
-                self._check_alive(place)
-
-    def _check_alive(self, place: Place) -> None:
-        process = place.process
-        if process is None or not place.is_expected_up or process.running:
-            return
-        self.problems.append(f"{process.id} ended by itself with code {process.exit_code}: {process.last_words()}")
-        self._on_progress(f"{process.id} ended by itself with code {process.exit_code}")
-        place.start()
+            nodes = [place.process for place in self._cluster.places if place.is_expected_up]
+            for process in (*nodes, *self._programs.values()):
+                if process is not None and process is not self._killed and not process.running:
+                    story = f"{process.id} ended by itself with code {process.exit_code}"
+                    self.problems.append(f"{story}: {process.last_words()}")
+                    self._on_progress(story)
+                    process.start()
 
     # --- one fault -------------------------------------------------------------------------
 
@@ -84,6 +97,8 @@ class FaultInjector:
         acts = {
             FaultKind.KILL: self._kill,
             FaultKind.KILL_ALL: self._kill_all,
+            FaultKind.ROLLING_RESTART: self._restart_in_turn,
+            FaultKind.SNAPSHOT_INSTALL: self._leave_behind,
             FaultKind.PAUSE: self._pause,
             FaultKind.FULL_DISK: self._fill_disk,
             FaultKind.ISOLATE: self._cut,
@@ -99,8 +114,9 @@ class FaultInjector:
             FaultKind.DEMOTE: self._demote,
             FaultKind.READD: self._readd,
             FaultKind.CLIENT: self._restart_client,
+            FaultKind.SUBSCRIBER: self._restart_subscriber,
         }
-        story = await acts[fault.kind](fault)
+        story = await acts.get(fault.kind, self._kill_program)(fault)
         if story:
             self.done[fault.kind] += 1
             self._on_progress(f"{fault.kind}: {story}")
@@ -144,6 +160,65 @@ class FaultInjector:
                 place.start()
                 place.is_busy = False
         return " ".join(place.node_id for place in victims)
+
+    async def _restart_in_turn(self, _fault: ScheduledFault) -> str:
+        """Restart all nodes as for an upgrade: with SIGTERM, each when the one before has no lag, the leader last."""
+        leader = ""
+        with contextlib.suppress(MatchEngineError):
+            leader = await self._cluster.leader()
+        restarted = []
+        for place in sorted(self._cluster.inhabited, key=lambda place: place.address == leader):
+            if not await _soon(partial(_is_free, place)):
+                return ""
+            if place.process is not None:
+                restarted.append(place.node_id)
+                if not await self._restart(place, place.process):
+                    return ""
+        return " ".join(restarted)
+
+    async def _restart(self, place: Place, process: ChildProcess) -> bool:
+        async with occupied(place):
+            # A node that is only starting has no handler for the signal yet.
+            if not await _soon(partial(self._cluster.has_applied, place, 0)):
+                return False
+            place.terminate()
+            if not await _ended(place, _STEP_S) or process.exit_code:
+                story = f"{process.id} did not stop well at SIGTERM: code {process.exit_code}"
+                self.problems.append(f"{story}: {process.last_words()}")
+            place.kill()
+            place.start()
+            return await _soon(partial(self._cluster.has_applied, place, await self._cluster.last_index()))
+
+    async def _leave_behind(self, fault: ScheduledFault) -> str:
+        """Keep a node away until no other has the entries that it needs, and see it catch up all the same."""
+        place = await self._choose(fault)
+        if place is None:
+            return ""
+        async with occupied(place):
+            place.kill()
+            try:
+                await asyncio.sleep(fault.hold_s)
+                # The node cannot have any committed entry that is behind the log of a later leader.
+                needed = await self._cluster.last_index() + 1
+                is_behind = needed > 1 and await _soon(partial(self._compact_others, place, needed))
+            finally:
+                place.start()
+            is_installed = is_behind and await _soon(partial(self._cluster.has_applied, place, needed))
+        return f"{place.node_id}, without entry {needed}" if is_installed else ""
+
+    async def _compact_others(self, place: Place, index: int) -> bool:
+        """Whether the logs of all other nodes begin behind ``index``; one that does not takes a snapshot."""
+        admin = self._cluster.admin
+        for other in self._cluster.inhabited:
+            if other is not place:
+                status = await admin.try_status(other.address)
+                if status is None or status.applied_index <= index + TRAILING_ENTRIES:
+                    return False
+                if status.first_index <= index:
+                    with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
+                        await admin.snapshot(other.address)
+                    return False
+        return True
 
     async def _pause(self, fault: ScheduledFault) -> str:
         place = await self._choose(fault)
@@ -307,6 +382,14 @@ class FaultInjector:
     async def _leave(self, place: Place) -> bool:
         """Remove the node, and delete its data only when the removal is certain: a voter must not forget its vote."""
         admin = self._cluster.admin
+
+        async def is_dispensable() -> bool:
+            """The manual forbids to remove the last node that has a part of the journal."""
+            others = [other for other in self._cluster.inhabited if other is not place]
+            return any(await asyncio.gather(*map(self._cluster.has_whole_journal, others)))
+
+        if not await _soon(is_dispensable):
+            return False
         if not await self._cluster.change(lambda leader: admin.remove_server(leader, place.node_id)):
             return False
         place.move_out()
@@ -318,6 +401,21 @@ class FaultInjector:
         trader = _pick(self._traders, fault.dice[0])
         trader.restart()
         return f"trader {trader.number}"
+
+    async def _restart_subscriber(self, fault: ScheduledFault) -> str:
+        account = _pick(self._traders, fault.dice[0]).number
+        self._subscribers.restart(account, fault.hold_s)
+        return f"of account {account}"
+
+    async def _kill_program(self, fault: ScheduledFault) -> str:
+        program = self._killed = self._programs.get(fault.kind)
+        if program is None:
+            return ""
+        program.kill()
+        await asyncio.sleep(fault.hold_s)
+        program.start()
+        self._killed = None
+        return f"for {fault.hold_s:.1f} s"
 
 
 def _pick(choices: Sequence[T], dice: float) -> T:
@@ -331,6 +429,20 @@ async def _stopped(stop: asyncio.Event, after_s: float) -> bool:
             return await stop.wait()
     except TimeoutError:
         return False
+
+
+async def _soon(check: Callable[[], Awaitable[bool]]) -> bool:
+    """Whether ``check`` holds within the time for a step."""
+    deadline = time.monotonic() + _STEP_S
+    while not await check():
+        if time.monotonic() > deadline:
+            return False
+        await asyncio.sleep(_POLL_S)
+    return True
+
+
+async def _is_free(place: Place) -> bool:
+    return not place.is_busy
 
 
 async def _ended(place: Place, timeout_s: float) -> bool:

@@ -89,7 +89,7 @@ class EarlyChecks:
             # What was called and seen until the same moment: only the judgement runs on another thread.
             records = self._history.by_symbol.get(symbol, [])
             calls = [record.operation for record in records]
-            view = self._subscribers.view(symbol, records, may_go_on=True)
+            view = self._subscribers.view(symbol, may_go_on=True)
             if (await asyncio.to_thread(judge, calls, view, max_steps=_MOST_EARLY_STEPS)).is_violation:
                 return True
         return False

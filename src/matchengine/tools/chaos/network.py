@@ -19,7 +19,8 @@ from matchengine.tools.chaos.relay import Relay
 
 HUB: Final = "mech-hub"
 CLIENTS: Final = "mech-clients"
-_NAMES: Final = Path("/run/netns")
+#: Has the names of the namespaces.  What is in it is in memory, and only the sandbox sees it.
+PRIVATE: Final = Path("/run/netns")
 _NETWORK: Final = "10.77.0"
 _RELAY: Final = "02:00:00:00:ff:01"
 _UNUSED: Final = "02:00:00:00:ff:02"
@@ -69,8 +70,8 @@ class HostNetwork:
 
     def build(self) -> None:
         """Create namespaces, bridge and links; raises ClusterError if that fails."""
-        _NAMES.mkdir(exist_ok=True)
-        _run("mount", "-t", "tmpfs", "mech-netns", str(_NAMES))
+        PRIVATE.mkdir(exist_ok=True)
+        _run("mount", "-t", "tmpfs", "mech-netns", str(PRIVATE))
         for name in (HUB, *(host.name for host in self.hosts)):
             _run("ip", "netns", "add", name)
         _run("ip", "netns", "attach", CLIENTS, str(os.getpid()))

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import shutil
+import signal
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from importlib.util import find_spec
@@ -18,11 +20,14 @@ from matchengine.errors import ClusterError, MatchEngineError
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.raft.settings import HASHICORP
 from matchengine.tools.chaos.disks import SmallDisk
 from matchengine.tools.chaos.network import NetworkHost, inside
+from matchengine.v1.journal_pb2 import JournalStatusRequest
+from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 if TYPE_CHECKING:
@@ -30,6 +35,8 @@ if TYPE_CHECKING:
 
 
 PORT: Final = 50051
+#: Few, so that a node that is away for a moment may need a snapshot.
+TRAILING_ENTRIES: Final = 16
 _POLL_S: Final = 0.05
 _CHANGE_S: Final = 20.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
@@ -80,6 +87,13 @@ class Place:
         self.process.start()
         self.is_expected_up = True
 
+    def terminate(self) -> None:
+        """SIGTERM."""
+        assert self.process is not None
+        self.is_expected_up = False
+        if self.process.running:
+            os.kill(self.process.pid, signal.SIGTERM)
+
     def kill(self) -> None:
         """SIGKILL."""
         self.is_expected_up = False
@@ -126,6 +140,24 @@ class ChaosCluster:
         """Places of the nodes that the leader counts as voters."""
         members = await self._members()
         return [place for place in self.inhabited if members.get(place.node_id) == _VOTER]
+
+    async def last_index(self) -> int:
+        """The end of the leader's log; 0 if no leader answers."""
+        with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
+            return (await self.admin.status(await self.leader())).last_index
+        return 0
+
+    async def has_applied(self, place: Place, index: int) -> bool:
+        """Whether the node answers, and has come so far."""
+        status = await self.admin.try_status(place.address)
+        return status is not None and status.applied_index >= index
+
+    async def has_whole_journal(self, place: Place) -> bool:
+        """Whether the node answers, and misses no entries."""
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            stub = JournalStub(self.channels.get(place.address))
+            return not (await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)).missing
+        return False
 
     async def settle(self) -> bool:
         """One step towards a cluster whose voters are exactly the existing nodes; returns True when it is reached."""
@@ -200,6 +232,7 @@ class BackendChoice:
         options = node_command(
             node_id, address, data_dir, bootstrap=bootstrap, engine=self._backend, profile=self._profile
         )
+        options += ["--trailing-entries", str(TRAILING_ENTRIES)]
         # Without certificates, the network is one of this run alone.
         return [*options, "--tls", tls] if tls else [*options, "--insecure"]
 

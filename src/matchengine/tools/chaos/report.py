@@ -32,12 +32,32 @@ class Linearizability(msgspec.Struct, frozen=True):
 
 
 class FeedCounts(msgspec.Struct, frozen=True):
-    """What subscribers have followed; ``gaps`` counts feeds that had to begin again."""
+    """What subscribers have followed; ``gaps`` counts feeds that lacked something, which is a failure."""
 
     books: int
     trades: int
     reports: int
     gaps: int
+
+
+class ExecutionCounts(msgspec.Struct, frozen=True):
+    """How many executions there were, and how many of them in answers.
+
+    ``equal`` says for each route whether it had exactly these, and ``not_compared`` why another was left out.
+    """
+
+    total: int = 0
+    answered: int = 0
+    equal: dict[str, bool] = {}
+    not_compared: dict[str, str] = {}
+
+    def lines(self) -> list[str]:
+        """As text."""
+        lines = [f"executions: {self.total:,}, of which {self.answered:,} were in answers"]
+        for verdict, is_equal in (("equal and complete", True), ("different", False)):
+            if routes := [route for route, each in self.equal.items() if each is is_equal]:
+                lines.append(f"  {verdict}: {', '.join(routes)}")
+        return lines + [f"  not compared: {route}: {why}" for route, why in self.not_compared.items()]
 
 
 class GrantCounts(msgspec.Struct, frozen=True):
@@ -76,6 +96,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
     threads: dict[str, Series]
     disk: dict[str, Series]
     problems: tuple[str, ...]
+    executions: ExecutionCounts = ExecutionCounts()
 
     @property
     def good(self) -> bool:
@@ -97,6 +118,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
             *_sums(self.balance),
             f"linearizable: {order.verdict} ({order.instruments} instruments, {order.steps:,} steps)",
             f"followed: {feeds.books} books, {feeds.trades:,} trades, {feeds.reports:,} reports, {feeds.gaps} gaps",
+            *self.executions.lines(),
             f"revoked: {self.grants.revocations} accounts, for which {self.grants.refused:,} calls were refused",
             f"state hashes agree: {'yes' if self.hashes_agree else 'no'}",
             f"longest time without progress: {self.longest_gap_s:.1f} s, from {self.longest_gap_at_s:.0f} s on",

@@ -31,6 +31,7 @@ from matchengine.tools.chaos.call_history import (
     Submit,
     open_order_of,
 )
+from matchengine.tools.chaos.executions import misfit_of, misfits_of_feeds, told
 from matchengine.tools.chaos.fault_injector import FaultInjector
 from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
@@ -39,8 +40,16 @@ from matchengine.tools.chaos.network import HostNetwork
 from matchengine.tools.chaos.nodes import BackendChoice, Certificates, ChaosCluster, Place
 from matchengine.tools.chaos.operator import ChaosOperator
 from matchengine.tools.chaos.relay import Relay
-from matchengine.tools.chaos.report import ChaosReport, FeedCounts, GrantCounts, Linearizability, OperationCounts
-from matchengine.tools.chaos.schedule import LANES, Lane
+from matchengine.tools.chaos.report import (
+    ChaosReport,
+    ExecutionCounts,
+    FeedCounts,
+    GrantCounts,
+    Linearizability,
+    OperationCounts,
+)
+from matchengine.tools.chaos.routes import Routes
+from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, query_order
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
@@ -69,11 +78,12 @@ class _EndState(msgspec.Struct, frozen=True):
 
 
 class Least(msgspec.Struct, frozen=True):
-    """What a run must contain: faults, acknowledged batches, and instruments whose books were followed."""
+    """What a run must contain: faults, acknowledged batches, instruments whose books were followed, kinds of faults."""
 
     faults: int = 0
     answers: int = 0
     books: int = 0
+    kinds: frozenset[FaultKind] = frozenset()
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -85,8 +95,9 @@ class Options(msgspec.Struct, frozen=True):
     ``rate`` is the maximum number of calls per second of all clients together.  ``backends`` are assigned to the places
     in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
     make all nodes voters again, as long to acknowledge an order, as long for each read, and as long until all nodes
-    agree; then the subscribers of feeds have ``catch_up_s``.
-    ``history`` is the file for all calls, if given.
+    agree; then the subscribers of feeds have ``catch_up_s``, and the other routes ``recovery_s`` once more.
+    ``history`` is the file for all calls, if given.  Gateways and exports run only ``with_programs``; ``postgres`` is
+    the URL of a database for them.
     """
 
     minutes: float
@@ -101,6 +112,8 @@ class Options(msgspec.Struct, frozen=True):
     recovery_s: float = 90.0
     catch_up_s: float = 15.0
     least: Least = Least()
+    with_programs: bool = True
+    postgres: str = ""
 
 
 async def run_chaos(options: Options, on_progress: Callable[[str], None]) -> ChaosReport:
@@ -113,7 +126,7 @@ async def run_chaos(options: Options, on_progress: Callable[[str], None]) -> Cha
         async with _environment(options, directory) as (network, cluster, certificates):
             on_progress(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
             await cluster.start(options.nodes, _START_S)
-            return await _Run(options, network, cluster, certificates, on_progress).run()
+            return await _Run(options, network, cluster, certificates, directory, on_progress).run()
 
 
 @contextlib.asynccontextmanager
@@ -149,6 +162,7 @@ class _Run:
         network: HostNetwork,
         cluster: ChaosCluster,
         certificates: Certificates,
+        directory: Path,
         on_progress: Callable[[str], None],
     ) -> None:
         self._options = options
@@ -176,9 +190,12 @@ class _Run:
         self._subscribers = ChaosSubscribers(
             cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.operator
         )
-        self._faults = FaultInjector(cluster, network, self._traders, self._progress, self._say)
+        self._routes = Routes(cluster, accounts, self._market, directory, certificates.operator)
+        self._faults = FaultInjector(
+            cluster, network, self._traders, self._subscribers, self._routes.programs, self._progress, self._say
+        )
         self._gauges = Gauges(cluster.places)
-        self._has_failed = False
+        self._has_failed = self._do_feeds_fit = False
         self._early_checks = EarlyChecks(self._history, self._market, self._subscribers, self._faults.problems)
 
     def _trader(self, number: int) -> Trader:
@@ -198,6 +215,18 @@ class _Run:
         )
 
     async def run(self) -> ChaosReport:
+        clients: list[asyncio.Task[None]] = []
+        try:
+            if self._options.with_programs:
+                self._routes.start(self._options.postgres)
+            clients.append(asyncio.create_task(self._routes.follow()))
+            await self._cluster.until("the FIX clients are logged on", self._routes.are_logged_on, _START_S)
+            return await self._run()
+        finally:
+            await _cancel(*clients)
+            self._routes.stop()
+
+    async def _run(self) -> ChaosReport:
         end: _EndState | None = None
         following = asyncio.create_task(self._subscribers.run())
         try:
@@ -212,8 +241,9 @@ class _Run:
         self._say("checking the history")
         order = await self._judge(None if end is None else following)
         await _cancel(following)
-        await self._cluster.stop()
         records = list(self._history.records())
+        executions = await self._compare_routes(records, end)
+        await self._cluster.stop()
         sums = balance(records, end.open_orders, end.next_order_id, end.next_trade_id) if end else None
         options = self._options
         return ChaosReport(
@@ -242,9 +272,11 @@ class _Run:
             (
                 *self._faults.problems,
                 *self._subscribers.problems(),
+                *self._routes.problems(),
                 *self._grants.problems(records),
                 *self._gauges.growth(),
             ),
+            executions,
         )
 
     async def _until_the_end(self) -> _EndState:
@@ -260,6 +292,7 @@ class _Run:
 
     async def _trade(self) -> float:
         """Trade under faults; returns the seconds that the cluster took to recover after the last fault."""
+        self._progress.begin()
         await self._grants.grant_all()
         closing = asyncio.Event()
         helpers = [
@@ -267,6 +300,7 @@ class _Run:
             asyncio.create_task(self._market.run()),
             asyncio.create_task(self._operator.run()),
             asyncio.create_task(self._grants.run()),
+            asyncio.create_task(self._routes.poll()),
             asyncio.create_task(self._report_progress()),
         ]
         watching = asyncio.create_task(self._faults.watch(closing))
@@ -316,6 +350,7 @@ class _Run:
             sum(self._faults.done.values()) >= least.faults
             and self._progress.acknowledged >= least.answers
             and self._subscribers.counts()[0] >= least.books
+            and least.kinds <= self._faults.done.keys()
         )
 
     async def _recover(self, closing: asyncio.Event, last: Sequence[asyncio.Task[None]]) -> float:
@@ -383,7 +418,8 @@ class _Run:
     async def _probe(self) -> tuple[int, int]:
         """The ids of the next order and the next trade, found with two orders on a separate instrument."""
         addresses, tls = self._cluster_addresses(), self._certificates.operator
-        async with ExchangeClient(addresses, name="probe", timeout_s=self._options.recovery_s, tls=tls) as client:
+        account, timeout_s = self._options.clients + 1, self._options.recovery_s
+        async with ExchangeClient(addresses, account=account, name="probe", timeout_s=timeout_s, tls=tls) as client:
             await client.add_instrument(_PROBE, TICK_SIZE, LOT_SIZE)
             reports = await client.new_order(_PROBE, SELL, "1", "1.00", cl_ord_id=2**62)
             reports += await client.new_order(_PROBE, BUY, "1", "1.00", cl_ord_id=2**62 + 1)
@@ -401,7 +437,7 @@ class _Run:
         while wrong:
             for symbol in wrong:
                 records = self._history.by_symbol[symbol]
-                view = None if following is None else self._subscribers.view(symbol, records)
+                view = None if following is None else self._subscribers.view(symbol)
                 findings[symbol] = await asyncio.to_thread(judge, [record.operation for record in records], view)
             wrong = [symbol for symbol in wrong if findings[symbol].has_wrong_feed]
             if following is not None and following.done():
@@ -410,7 +446,26 @@ class _Run:
                 break
             await asyncio.sleep(_POLL_S)
         self._faults.problems += [f"feeds of {symbol}: {findings[symbol].misfit}" for symbol in wrong]
-        return _linearizability(findings)
+        order = _linearizability(findings)
+        self._do_feeds_fit = not wrong and order.verdict is Verdict.LINEARIZABLE
+        return order
+
+    async def _compare_routes(self, records: Sequence[Record], end: _EndState | None) -> ExecutionCounts:
+        """Compare the executions on all routes, if the feeds have been found to be right."""
+        feeds, answered = self._subscribers.executions(), list(told(records))
+        counts = sum(map(len, feeds.values())), len(answered)
+        if end is None:
+            return ExecutionCounts(*counts, {}, {"all routes": "the cluster has not recovered"})
+        misfits = [*misfits_of_feeds(feeds, answered, end.next_trade_id)]
+        self._faults.problems += misfits
+        if misfits or not self._do_feeds_fit:
+            return ExecutionCounts(*counts, {"feed": False}, {"other routes": "the feeds do not fit the model"})
+        self._say("comparing the executions on all routes")
+        routes = self._routes.to_compare()
+        misfits = await asyncio.gather(*(misfit_of(route, feeds, self._options.recovery_s) for route in routes))
+        self._faults.problems += filter(None, misfits)
+        equal = {route.name: not misfit for route, misfit in zip(routes, misfits, strict=True)}
+        return ExecutionCounts(*counts, {"feed": True, **equal}, self._routes.absent)
 
     def _operations(self, records: Sequence[Record]) -> OperationCounts:
         writes = [record for record in records if isinstance(record.operation.call, Submit | Setting)]

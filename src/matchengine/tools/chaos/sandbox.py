@@ -1,4 +1,4 @@
-"""A sandbox with private process, mount and network namespaces.
+"""A sandbox with private process, mount, network and IPC namespaces.
 
 The kernel removes all of them with the first process inside, also after a SIGKILL.
 """
@@ -14,10 +14,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 _UNSHARE: Final = (
-    *("unshare", "--mount", "--propagation", "private", "--net"),
+    *("unshare", "--mount", "--propagation", "private", "--net", "--ipc"),
     *("--pid", "--fork", "--kill-child=SIGKILL", "--mount-proc", "--"),
 )
-_TOOLS: Final = ("unshare", "ip", "bridge", "mount")
+_TOOLS: Final = ("unshare", "ip", "bridge", "mount", "setpriv")
 _PROBE: Final = (
     "ip link add mech-a type veth peer name mech-b && ip link add mech-c type bridge"
     " && ip tuntap add mode tap name mech-d && mount -t tmpfs none /run"

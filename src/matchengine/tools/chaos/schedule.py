@@ -15,6 +15,8 @@ class FaultKind(StrEnum):
 
     KILL = "killed"
     KILL_ALL = "all killed at once"
+    ROLLING_RESTART = "rolling restart"
+    SNAPSHOT_INSTALL = "caught up by a snapshot"
     PAUSE = "paused"
     FULL_DISK = "disk filled"
     ISOLATE = "isolated from all"
@@ -30,6 +32,12 @@ class FaultKind(StrEnum):
     DEMOTE = "member demoted"
     READD = "member re-added, wiped"
     CLIENT = "client restarted"
+    SUBSCRIBER = "subscriber restarted"
+    FIX_GATEWAY = "FIX gateway killed"
+    WEB_GATEWAY = "web gateway killed"
+    ARCHIVE = "archive killed"
+    EXPORTER = "exporter killed"
+    DATABASE = "database crashed"
 
 
 class ScheduledFault(msgspec.Struct, frozen=True):
@@ -62,7 +70,16 @@ class Lane(msgspec.Struct, frozen=True):
 LANES: Final = (
     Lane(
         "processes",
-        (FaultKind.KILL, FaultKind.PAUSE, FaultKind.FULL_DISK, FaultKind.KILL, FaultKind.PAUSE, FaultKind.KILL_ALL),
+        (
+            FaultKind.KILL,
+            FaultKind.PAUSE,
+            FaultKind.FULL_DISK,
+            FaultKind.SNAPSHOT_INSTALL,
+            FaultKind.KILL,
+            FaultKind.PAUSE,
+            FaultKind.KILL_ALL,
+            FaultKind.ROLLING_RESTART,
+        ),
         (2.0, 7.0),
         (0.5, 4.0),
     ),
@@ -94,7 +111,20 @@ LANES: Final = (
         (1.0, 3.0),
         (0.5, 2.0),
     ),
-    Lane("clients", (FaultKind.CLIENT,), (4.0, 12.0), (0.0, 0.0)),
+    Lane(
+        "clients",
+        (
+            *(FaultKind.CLIENT,) * 3,
+            FaultKind.SUBSCRIBER,
+            FaultKind.FIX_GATEWAY,
+            FaultKind.WEB_GATEWAY,
+            FaultKind.ARCHIVE,
+            FaultKind.EXPORTER,
+            FaultKind.DATABASE,
+        ),
+        (1.0, 3.0),
+        (0.0, 2.0),
+    ),
 )
 
 

@@ -92,6 +92,10 @@ class TradingProgress:
         self.longest_gap_at_s = 0.0
         self._begun = self._last = time.monotonic()
 
+    def begin(self) -> None:
+        """Trading begins: the time until now is no gap."""
+        self._last = time.monotonic()
+
     def note(self, account: int) -> None:
         """Count one acknowledged write."""
         self.acknowledged += 1

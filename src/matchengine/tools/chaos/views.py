@@ -33,8 +33,8 @@ _REJECTIONS = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 class FeedView(msgspec.Struct, frozen=True):
     """What subscribers have seen of an instrument.
 
-    ``reports`` are those of each account that was followed without a gap, and ``trades`` and ``queues`` are None if
-    there was a gap, or no subscriber.  ``queues`` are the last orders to buy and to sell in the book by order.  If the
+    ``reports`` are those of each account, and ``trades`` and ``queues`` are None if the instrument had no subscriber.
+    ``queues`` are the last orders to buy and to sell in the book by order.  If the
     feeds ``may_go_on``, only what has arrived is compared.  ``levels`` are both sides of the last book by price.
     """
 

@@ -1,0 +1,165 @@
+"""Clients of the FIX and web gateways, which follow an account's executions and come back when a gateway is lost."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections import defaultdict
+from collections.abc import Iterable
+from decimal import Decimal
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
+from itertools import chain, count
+from typing import Any, Final
+from urllib.parse import urlencode
+
+import msgspec
+
+from matchengine.exchange.types import ExecType, Side
+from matchengine.gateways.fix.codec import Decoder, Fields, Message, frame, pack
+from matchengine.gateways.fix.times import format_time, parse_time
+from matchengine.gateways.web.signatures import ApiKey, sign
+from matchengine.tools.chaos.executions import NS_IN_MS, Execution, NoAnswerError
+
+#: That of the run's own network namespace.
+HOST: Final = "127.0.0.1"
+FIX_PORT: Final = 9878
+WEB_PORT: Final = 8080
+COMP_ID: Final = "CHAOS"
+
+_ANSWER_S: Final = 15.0
+_RETURN_S: Final = 0.3
+_HEARTBEAT_S: Final = 30
+_READ_BYTES: Final = 65_536
+_PAGE_ROWS: Final = 100
+#: How every route names a gap.
+_GAP: Final = "no longer kept"
+
+
+class FixClient:
+    """A session of an account, which begins each connection with sequence number 1, and sends no order.
+
+    ``executions`` are those of its ExecutionReports, by ExecID.  ``problems`` are gaps and unannounced duplicates.
+    """
+
+    def __init__(self, account: int) -> None:
+        self.name = f"ACCOUNT{account}"
+        self.executions: dict[str, Execution] = {}
+        self.problems: list[str] = []
+        self.is_logged_on = False
+        self._writer: asyncio.StreamWriter | None = None
+        self._numbers = count(1)
+        self._requests = count(1)
+        self._captured: asyncio.Queue[Message] = asyncio.Queue()
+
+    async def run(self) -> None:
+        """Stay logged on, until cancelled."""
+        while True:
+            with contextlib.suppress(OSError):
+                reader, self._writer = await asyncio.open_connection(HOST, FIX_PORT)
+                with contextlib.closing(self._writer):
+                    await self._converse(reader)
+            self.is_logged_on = False
+            await asyncio.sleep(_RETURN_S)
+
+    async def trade_capture(self) -> list[Execution]:
+        """All executions, as a TradeCaptureReportRequest gets them; raises NoAnswerError."""
+        if not self.is_logged_on:
+            raise NoAnswerError(f"{self.name} is not logged on")
+        request, fills = str(next(self._requests)), []
+        self._send("AD", [(568, request), (569, 0)])
+        try:
+            while True:
+                message = await asyncio.wait_for(self._captured.get(), _ANSWER_S)
+                if request not in (message.get(568), message.get(379)):
+                    continue
+                if message.get(58):
+                    raise NoAnswerError(message.get(58))
+                if message.type == "AE":
+                    fills.append(_execution(message))
+                if message.get(912) == "Y" or message.get(748) == "0":
+                    return fills
+        except TimeoutError:
+            raise NoAnswerError(f"{self.name} has waited for {_ANSWER_S:g} s") from None
+
+    async def _converse(self, reader: asyncio.StreamReader) -> None:
+        self._numbers, decoder = count(1), Decoder()
+        self._send("A", [(98, 0), (108, _HEARTBEAT_S), (141, "Y")])
+        while data := await reader.read(_READ_BYTES):
+            for message in decoder.feed(data):
+                self._take(message)
+
+    def _take(self, message: Message) -> None:
+        if _GAP in message.get(58):
+            self.problems.append(f"{self.name} has a gap by FIX: {message.get(58)}")
+        if message.type in ("A", "5"):
+            self.is_logged_on = message.type == "A"
+        elif message.type == "1":
+            self._send("0", [(112, message.get(112))])
+        elif message.type in ("AQ", "AE", "j"):
+            self._captured.put_nowait(message)
+        elif message.type == "8" and message.get(150) == chr(ExecType.TRADE):
+            exec_id, fill = message.get(17), _execution(message)
+            may_be_known = "Y" in (message.get(97), message.get(43))
+            if exec_id in self.executions and not (may_be_known and self.executions[exec_id] == fill):
+                self.problems.append(f"{self.name} got ExecID {exec_id} again, changed or without PossResend: {fill}")
+            self.executions.setdefault(exec_id, fill)
+
+    def _send(self, kind: str, body: Fields) -> None:
+        assert self._writer is not None
+        head: Fields = [(49, self.name), (56, COMP_ID), (34, next(self._numbers)), (52, format_time(time.time_ns()))]
+        self._writer.write(frame(kind, pack(chain(head, body))))
+
+
+def _execution(message: Message) -> Execution:
+    """Of an ExecutionReport or a TradeCaptureReport."""
+    get = message.get
+    amounts = Decimal(get(31)), Decimal(get(32))
+    return Execution(int(get(527)), int(get(37)), get(55), int(get(54)), *amounts, parse_time(get(60)) // NS_IN_MS)
+
+
+class RestClient:
+    """Polls ``myTrades`` as a bot does: it never asks again for what lies before its last trade."""
+
+    def __init__(self, key: ApiKey) -> None:
+        self.problems: list[str] = []
+        self._key = key
+        self._fills: dict[str, list[Execution]] = defaultdict(list)
+
+    @property
+    def executions(self) -> list[Execution]:
+        """Those of all instruments."""
+        return sorted(chain(*self._fills.values()), key=lambda fill: fill.trade_id)
+
+    async def catch_up(self, symbols: Iterable[str]) -> None:
+        """Read what is new in these instruments; raises NoAnswerError."""
+        for symbol in symbols:
+            fills, is_full = self._fills[symbol], True
+            while is_full:
+                rows = await asyncio.to_thread(self._my_trades, symbol, fills[-1].trade_id + 1 if fills else 0)
+                is_full = len(rows) == _PAGE_ROWS
+                # A full page may end between the two sides of a trade with oneself.
+                fills += [_own_trade(row) for row in rows if not is_full or row["id"] != rows[-1]["id"]]
+
+    def _my_trades(self, symbol: str, first_id: int) -> list[dict[str, Any]]:
+        now_ms = time.time_ns() // NS_IN_MS
+        query = urlencode({"symbol": symbol, "fromId": first_id, "limit": _PAGE_ROWS, "timestamp": now_ms})
+        path = f"/api/v3/myTrades?{query}&signature={sign(self._key.secret, query)}"
+        try:
+            with contextlib.closing(HTTPConnection(HOST, WEB_PORT, timeout=_ANSWER_S)) as connection:
+                connection.request("GET", path, headers={"X-MBX-APIKEY": self._key.key})
+                response = connection.getresponse()
+                body = response.read().decode()
+        except (OSError, HTTPException) as error:
+            raise NoAnswerError(repr(error)) from error
+        if response.status == HTTPStatus.OK:
+            return msgspec.json.decode(body, type=list[dict[str, Any]])
+        if _GAP in body:
+            self.problems.append(f"account {self._key.account} has a gap by REST: {body}")
+        raise NoAnswerError(f"status {response.status}: {body}")
+
+
+def _own_trade(row: dict[str, Any]) -> Execution:
+    side, amounts = Side.BUY if row["isBuyer"] else Side.SELL, (Decimal(row["price"]), Decimal(row["qty"]))
+    return Execution(row["id"], row["orderId"], row["symbol"], side.value, *amounts, row["time"])

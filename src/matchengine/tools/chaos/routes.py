@@ -1,0 +1,194 @@
+"""The routes by which executions leave the cluster, with the programs and clients that run beside it for them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sys
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from importlib.util import find_spec
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import grpc
+
+from matchengine.cluster.processes import ChildProcess
+from matchengine.exchange.types import ExecType, Side
+from matchengine.gateways.web.keys import issue_key
+from matchengine.tools.chaos.executions import NS_IN_MS, Execution, Executions, NoAnswerError, Route
+from matchengine.tools.chaos.gateway_clients import COMP_ID, FIX_PORT, HOST, WEB_PORT, FixClient, RestClient
+from matchengine.tools.chaos.nodes import ChaosCluster
+from matchengine.tools.chaos.schedule import FaultKind
+from matchengine.tools.chaos.traders import ChaosMarket
+from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.journal_pb2_grpc import JournalStub
+
+if TYPE_CHECKING:
+    from matchengine.tools.chaos.database import Database
+
+_QUERY_S: Final = 10.0
+#: Few, so that a short run has several pages.
+_PAGE_ROWS: Final = 50
+_POLL_S: Final = 1.0
+_COLUMNS: Final = ["account", "trade_id", "order_id", "symbol", "side", "last_px", "last_qty", "time"]
+
+
+class Routes:
+    """Gateways, exporter, database and archive, with their files in ``directory`` and the certificate in ``tls``.
+
+    ``programs`` are by the fault that kills them.  ``absent`` has the reason for each route that cannot run here.
+    """
+
+    def __init__(
+        self, cluster: ChaosCluster, accounts: Sequence[int], market: ChaosMarket, directory: Path, tls: str
+    ) -> None:
+        self.programs: dict[FaultKind, ChildProcess] = {}
+        self.absent: dict[str, str] = {}
+        self._cluster = cluster
+        self._accounts = accounts
+        self._market = market
+        self._directory = directory
+        self._tls = tls
+        self._routes: list[Route] = []
+        self._fix: dict[int, FixClient] = {}
+        self._rest: dict[int, RestClient] = {}
+        self._database: Database | None = None
+
+    def start(self, postgres_url: str) -> None:
+        """Start the programs; without a URL, a server of the run's own.  Raises ClusterError."""
+        self._start_fix()
+        if self._has("REST", "web", "starlette", "uvicorn", "websockets"):
+            self._start_web()
+        if self._has("Parquet", "data", "pyarrow"):
+            self._start(FaultKind.ARCHIVE, "archive", "--dir", str(self._directory / "archive"), "--every", "1")
+            self._routes.append(Route("Parquet", partial(asyncio.to_thread, self._by_parquet), may_be_late=True))
+        if self._has("PostgreSQL", "postgres", "psycopg"):
+            self._start_export(postgres_url)
+
+    def stop(self) -> None:
+        """Kill the programs, and remove what they have written into a database."""
+        for program in self.programs.values():
+            program.kill()
+        if self._database is not None:
+            self._database.drop()
+
+    async def follow(self) -> None:
+        """Run the clients of the gateways, until cancelled."""
+        await asyncio.gather(*(client.run() for client in self._fix.values()))
+
+    async def poll(self) -> None:
+        """Ask by REST for the instruments that are traded, until cancelled."""
+        while True:
+            await asyncio.sleep(_POLL_S)
+            for client in self._rest.values():
+                with contextlib.suppress(NoAnswerError):
+                    await client.catch_up(self._market.symbols[:1])
+
+    async def are_logged_on(self) -> bool:
+        """Whether all FIX sessions exist; a new one gets no earlier reports."""
+        return all(client.is_logged_on for client in self._fix.values())
+
+    def to_compare(self) -> list[Route]:
+        """All routes but the feeds."""
+        nodes = [(f"query at {place.node_id}", place.address) for place in self._cluster.inhabited]
+        return [*(Route(name, partial(self._by_query, address)) for name, address in nodes), *self._routes]
+
+    def problems(self) -> Iterator[str]:
+        """The first thing that was wrong for each client of a gateway."""
+        clients: Iterable[FixClient | RestClient] = (*self._fix.values(), *self._rest.values())
+        return (client.problems[0] for client in clients if client.problems)
+
+    # --- starting --------------------------------------------------------------------------
+
+    def _has(self, route: str, extra: str, *packages: str) -> bool:
+        if not all(map(find_spec, packages)):
+            self.absent[route] = f"the extra {extra} is not installed"
+        return route not in self.absent
+
+    def _start(self, fault: FaultKind, command: str, *options: str) -> None:
+        words = [sys.executable, "-m", "matchengine.cli.main", command, *options]
+        words += ["--addresses", ",".join(self._cluster.addresses), "--tls", self._tls]
+        self.programs[fault] = ChildProcess(command, words, self._directory / f"{command}.log")
+        self.programs[fault].start()
+
+    def _start_fix(self) -> None:
+        self._fix = {account: FixClient(account) for account in self._accounts}
+        sessions = [f"--session={client.name}={account}" for account, client in self._fix.items()]
+        self._start(FaultKind.FIX_GATEWAY, "fix", "--listen", f"{HOST}:{FIX_PORT}", "--comp-id", COMP_ID, *sessions)
+        self._routes.append(Route("FIX session", self._by_fix_session, may_be_late=True))
+        self._routes.append(Route("FIX trade capture", self._by_trade_capture))
+
+    def _start_web(self) -> None:
+        keys = self._directory / "web-keys.json"
+        self._rest = {account: RestClient(issue_key(keys, account)) for account in self._accounts}
+        options = ("--listen", f"{HOST}:{WEB_PORT}", "--keys", str(keys), "--max-client-weight", "0")
+        self._start(FaultKind.WEB_GATEWAY, "web", *options)
+        self._routes.append(Route("REST", self._by_rest))
+
+    def _start_export(self, url: str) -> None:
+        from matchengine.tools.chaos.database import Database, OwnServer, find_server  # noqa: PLC0415 - optional
+
+        if url:
+            Database(url).check()
+        elif programs := find_server():
+            self.programs[FaultKind.DATABASE] = OwnServer(programs, self._directory / "postgres.log")
+            self.programs[FaultKind.DATABASE].start()
+        else:
+            self.absent["PostgreSQL"] = "its server is not installed, and --postgres names none"
+            return
+        database = self._database = Database(url or OwnServer.url)
+        self._start(FaultKind.EXPORTER, "export", "postgres", database.url, "--schema", database.schema)
+        read = partial(asyncio.to_thread, lambda: _by_account(database.executions()))
+        self._routes.append(Route("PostgreSQL", read, may_be_late=True))
+
+    # --- reading ---------------------------------------------------------------------------
+
+    async def _by_query(self, address: str) -> Executions:
+        """Without the client, which would ask another node for what this one lacks."""
+        stub, found = JournalStub(self._cluster.channels.get(address)), defaultdict(list)
+        try:
+            for account in self._accounts:
+                page = pb.ReportPage(more=True)
+                while page.more:
+                    paging = pb.Paging(limit=_PAGE_ROWS, after=page.next)
+                    query = pb.ReportQuery(account=account, executions=True, paging=paging)
+                    page = await stub.Reports(query, timeout=_QUERY_S)
+                    if page.complete_since:
+                        raise NoAnswerError(f"the node is complete only since {page.complete_since} ns")
+                    found[account] += map(Execution.of, page.reports)
+        except grpc.aio.AioRpcError as error:
+            raise NoAnswerError(f"{error.code().name}: {error.details()}") from error
+        return found
+
+    async def _by_fix_session(self) -> Executions:
+        return {account: [*client.executions.values()] for account, client in self._fix.items()}
+
+    async def _by_trade_capture(self) -> Executions:
+        return {account: await client.trade_capture() for account, client in self._fix.items()}
+
+    async def _by_rest(self) -> Executions:
+        for client in self._rest.values():
+            await client.catch_up(self._market.listed)
+        return {account: client.executions for account, client in self._rest.items()}
+
+    def _by_parquet(self) -> Executions:
+        from pyarrow import parquet  # noqa: PLC0415 - optional
+
+        rows: list[tuple[Any, ...]] = []
+        for file in sorted((self._directory / "archive" / "all" / "reports").glob("[0-9]*.parquet")):
+            with file.open("rb") as opened:  # once, because the archive may replace the file
+                fills = parquet.read_table(opened, columns=_COLUMNS, filters=[("exec_type", "=", chr(ExecType.TRADE))])
+            *columns, times = fills.columns
+            rows += zip(*(column.to_pylist() for column in (*columns, times.cast("int64"))), strict=True)
+        return _by_account(rows)
+
+
+def _by_account(rows: Iterable[tuple[Any, ...]]) -> Executions:
+    """Translate the rows of an export."""
+    found = defaultdict(list)
+    for account, trade_id, order_id, symbol, side, price, quantity, time_ns in rows:
+        ids = int(trade_id), int(order_id)
+        found[account].append(Execution(*ids, symbol, Side[side.upper()].value, price, quantity, time_ns // NS_IN_MS))
+    return found
