@@ -13,7 +13,9 @@ import pytest
 from exchange_under_test import Exchange
 from tests.docs.page_blocks import ROOT, run_by
 
+from command_line import run_here
 from matchengine import BUY, SELL
+from matchengine.cluster.processes import free_addresses
 from matchengine.export.postgres_tables import PositionMovedError, PostgresTables
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
@@ -139,6 +141,7 @@ def test_the_tables_have_exact_values(market, url):
     )
 
 
+@pytest.mark.long
 def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
     (block,) = run_by(__file__, "docs/data.md")
     command, report = block.changed({"postgresql://exporter@localhost/venue": shlex.quote(url)}).text.split("\n", 1)
@@ -150,6 +153,7 @@ def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
     assert {name for (name,) in names if f"`{name}`" not in page} == {"entry_time_ns", "expire_time_ns"}
 
 
+@pytest.mark.long
 def test_of_two_exporters_at_one_position_only_the_first_writes(url):
     async def write():
         async with (
@@ -164,6 +168,7 @@ def test_of_two_exporters_at_one_position_only_the_first_writes(url):
     assert sorted(isinstance(each, PositionMovedError) for each in asyncio.run(write())) == [False, True]
 
 
+@pytest.mark.long
 def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market, url):
     must(export(market, url))
     query(url, "TRUNCATE matchengine.orders, matchengine.executions, matchengine.trades")
@@ -180,6 +185,7 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
     assert done.code == 3 and "has schema version 2, but this matchengine writes version 1" in done.err
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("given", "code", "said"),
     [
@@ -191,9 +197,9 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
         (f"host=DIRECTORY password=x {SECRET}", 2, "URL is not of the form"),
     ],
 )
-def test_no_message_has_the_password(market, server, monkeypatch, given, code, said):
+def test_no_message_has_the_password(server, monkeypatch, given, code, said):
     monkeypatch.setenv("MATCHENGINE_POSTGRES_URL", given.replace("DIRECTORY", str(server.directory)))
-    done = market.call("export postgres" + " --timeout 0" * ("away" in given))
+    done = run_here("export", "postgres", "--addresses", *free_addresses(1), *["--timeout", "0"] * ("away" in given))
     assert (done.code, said in done.err, SECRET in done.out + done.err) == (code, True, False), done.err
 
 

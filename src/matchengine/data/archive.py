@@ -37,7 +37,7 @@ _MOST_WAITING: Final = MOST_ROWS // 2 + 1
 #: How long all nodes may be away.
 _TIMEOUT_S: Final = 60
 #: The tables of an archive of everything: their columns, and what makes their rows.
-_EVERYTHING: Final[dict[str, tuple[Any, Callable[..., Any]]]] = {
+_EVERYTHING: Final = {
     "trades": (journal_rows.ALL_TRADE_COLUMNS, journal_rows.trade_slices),
     "reports": (journal_rows.ALL_REPORT_COLUMNS, journal_rows.report_slices),
     "books": (journal_rows.ALL_BOOK_COLUMNS, journal_rows.book_slices),

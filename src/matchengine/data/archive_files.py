@@ -36,7 +36,7 @@ T = TypeVar("T")
 #: Each file states the version of its format; a file that does not has the first.
 FORMAT_VERSION: Final = 1
 #: A file is written again whenever rows are added, which takes some tenths of a second at this size.
-MOST_ROWS: Final = 2**19
+MOST_ROWS: Final = 2**18
 _NAME: Final = re.compile(r"(\d{4}-\d\d-\d\d)-(\d{3,})\.parquet")
 #: Files that were being written when the process ended.  Others keep hidden files and directories here, too.
 _UNFINISHED: Final = re.compile(rf"\.{_NAME.pattern}({re.escape(TEMPORARY_SUFFIX)})?")
@@ -118,7 +118,7 @@ class ArchiveFiles:
 
     def add(self, rows: pa.Table, sequence: int) -> int:
         """Write rows up to a sequence, in order of their times; returns the number of new ones."""
-        new = rows.filter(pc.greater(rows[self._row_id], self._span.last_id))
+        new = _rows_where(rows, pc.greater(rows[self._row_id], self._span.last_id))
         days = [*_days(new)]
         if days:
             self.save()  # no row is without its cluster
@@ -247,4 +247,9 @@ def _days(rows: pa.Table) -> Iterator[tuple[str, pa.Table]]:
     """The rows of each day, in UTC."""
     days = rows["time"].cast(pa.timestamp("ns")).cast(pa.date32(), safe=False)
     for day in pc.unique(days):
-        yield day.as_py().isoformat(), rows.filter(pc.equal(days, day))
+        yield day.as_py().isoformat(), _rows_where(rows, pc.equal(days, day))
+
+
+def _rows_where(rows: pa.Table, mask: pa.ChunkedArray) -> pa.Table:
+    """Usually that is all of them, and a filter would copy a hundred megabytes."""
+    return rows if pc.all(mask).as_py() else rows.filter(mask)
