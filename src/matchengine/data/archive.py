@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -28,6 +28,8 @@ from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.venue.client.columns import Column
+from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.reader import ExchangeReader
 
@@ -37,7 +39,7 @@ _MOST_WAITING: Final = MOST_ROWS // 2 + 1
 #: How long all nodes may be away.
 _TIMEOUT_S: Final = 60
 #: The tables of an archive of everything: their columns, and what makes their rows.
-_EVERYTHING: Final = {
+_EVERYTHING: Final[dict[str, tuple[Mapping[str, Column], Callable[[LogEntries], Iterator[Sequence[Any]]]]]] = {
     "trades": (journal_rows.ALL_TRADE_COLUMNS, journal_rows.trade_slices),
     "reports": (journal_rows.ALL_REPORT_COLUMNS, journal_rows.report_slices),
     "books": (journal_rows.ALL_BOOK_COLUMNS, journal_rows.book_slices),
