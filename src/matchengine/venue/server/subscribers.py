@@ -50,7 +50,7 @@ class FeedKind(Enum):
 Feed: TypeAlias = tuple[FeedKind, int]
 LOG: Final[Feed] = (FeedKind.LOG, 0)
 #: Is called when a feed may have updates; returns whether that causes one more message.
-Listener: TypeAlias = Callable[[], bool]
+FeedListener: TypeAlias = Callable[[], bool]
 
 
 class Subscribers:
@@ -65,7 +65,7 @@ class Subscribers:
         self._count = 0
         self._counts: Counter[str] = Counter()
         #: In the order of their arrival.
-        self._listeners: dict[Feed, dict[Listener, None]] = {}
+        self._listeners: dict[Feed, dict[FeedListener, None]] = {}
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
@@ -182,7 +182,7 @@ class Subscribers:
                 raise BusyError(f"{field}: this node is at {last}, the client at {sequence}; use another node")
 
     @contextmanager
-    def listening_to(self, feed: Feed, listener: Listener) -> Iterator[None]:
+    def listening_to(self, feed: Feed, listener: FeedListener) -> Iterator[None]:
         """Call ``listener()`` whenever a feed has updates, and when instruments or grants change."""
         self._start()
         listeners = self._listeners.setdefault(feed, {})
