@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 _ORDERLY_S: Final = 5.0
 
 
-class _Gap(NamedTuple):
+class _LostReports(NamedTuple):
     """When the feed has come to ``position``, the ``executed`` requests will get no more reports."""
 
     position: int
@@ -71,7 +71,7 @@ class ReportFeed:
         #: The request before whose first report the feed waits.
         self._held_by: FixRequest | None = None
         self._has_moved = asyncio.Event()
-        self._gap: _Gap | None = None
+        self._gap: _LostReports | None = None
 
     def send(self, message: OutgoingMessage) -> None:
         """Send a message that is not in the feed."""
@@ -211,7 +211,7 @@ class ReportFeed:
             await self.pending.until_released(request)
         await self.read_orders()
         # The state that was read is reported when the feed has come so far: earlier reports would take it back.
-        self._gap = _Gap(await self.end(), executed)
+        self._gap = _LostReports(await self.end(), executed)
         self.position = position
         self.send(reports.news("ExecutionReports are missing", f"{text}; the status of each open order follows"))
 
