@@ -11,7 +11,7 @@ from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.journal.block_files import DamageError, Directory
 from matchengine.venue.journal.catalog import Catalog
 from matchengine.venue.journal.records import ANY, BOOKS, PARTITIONS, REPORTS, Batch, Match, pack_marks
-from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.table import Table
 
 ALLOWED = (DamageError,)
@@ -32,7 +32,7 @@ def _written():
         table.append(
             Batch(index, index, command, 7, index, "a", engine.take_full_reports(), engine.take_updates(), marks)
         )
-    segment = Segment.write(directory, table)
+    segment = JournalSegment.write(directory, table)
     return directory, segment.name, Catalog.write(directory, [segment]).name
 
 
@@ -45,7 +45,7 @@ def _blocks(name):
 
 
 def _read_segment(directory):
-    segment = Segment.open(directory, _SEGMENT)
+    segment = JournalSegment.open(directory, _SEGMENT)
     return [*segment.batches(), *segment.blocks(REPORTS, Match(key=ANY)), *segment.blocks(BOOKS, Match(key=1))]
 
 

@@ -12,7 +12,7 @@ from matchengine.venue.journal import block_files, catalog, queries
 from matchengine.venue.journal.block_files import Directory
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
-from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.segment import JournalSegment
 
 BATCHES = history(3, 30)
 END = BATCHES[-1].index
@@ -98,8 +98,8 @@ def explore(states):
 
 
 def test_a_loss_of_power_at_any_call_loses_nothing_that_was_durable(monkeypatch):
-    merges, merge = [], Segment.merge
-    monkeypatch.setattr(Segment, "merge", lambda *arguments: merges.append(1) or merge(*arguments))
+    merges, merge = [], JournalSegment.merge
+    monkeypatch.setattr(JournalSegment, "merge", lambda *arguments: merges.append(1) or merge(*arguments))
     assert explore(64) > 40
     assert merges
 
@@ -118,14 +118,14 @@ def _written_under_its_name(patch):
 
 
 def _removed_before_the_merged_one_is_durable(patch):
-    merge = Segment.merge
+    merge = JournalSegment.merge
 
     def early(directory, segments):
         with pytest.MonkeyPatch.context() as inner:
             _no_sync_of_the_name(inner)
             return merge(directory, segments)
 
-    patch.setattr(Segment, "merge", early)
+    patch.setattr(JournalSegment, "merge", early)
 
 
 def _removed_before_the_new_start_is_durable(patch):

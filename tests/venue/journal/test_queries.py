@@ -13,7 +13,7 @@ from matchengine.exchange.types import ExecType, Side
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.journal import catalog, cursors, queries, segment
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.queries import Candle, Paging, ReportQuery, TradeQuery
+from matchengine.venue.journal.queries import Paging, ReportQuery, TickCandle, TradeQuery
 from matchengine.venue.journal.records import MARK
 from matchengine.venue.journal.retention import Retention
 
@@ -238,7 +238,7 @@ def test_trades_and_candles_are_those_of_a_search(seed):
 
 def candle_of(time, trades):
     prices, buys = [trade[2] for trade in trades], [trade for trade in trades if trade[6] == Side.BUY]
-    return Candle(
+    return TickCandle(
         *(
             trades[0][0],
             time,

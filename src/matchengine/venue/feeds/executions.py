@@ -10,7 +10,7 @@ from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.queries import MAX_SCAN_BYTES
 
 if TYPE_CHECKING:
-    from matchengine.venue.journal.view import View
+    from matchengine.venue.journal.view import JournalView
 
 #: So much is read at a time.
 _SOME_BYTES: Final = 256 * 1024
@@ -24,7 +24,9 @@ class Executions(NamedTuple):
     gap: FeedGap | None
 
 
-def read_executions(view: View, account: int, after: int, last: int, limit: int, *, only_fills: bool) -> Executions:
+def read_executions(
+    view: JournalView, account: int, after: int, last: int, limit: int, *, only_fills: bool
+) -> Executions:
     """Up to ``limit`` reports behind the sequence ``after``, or from the first that is kept, and up to ``last``."""
     found, gap, scanned = list[bytes](), None, 0
     while after < last and scanned < MAX_SCAN_BYTES:

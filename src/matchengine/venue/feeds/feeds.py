@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.venue.journal.records import Step
-    from matchengine.venue.journal.view import View
+    from matchengine.venue.journal.view import JournalView
 
 
 class FeedGap(NamedTuple):
@@ -25,7 +25,7 @@ class FeedGap(NamedTuple):
 
 
 def next_reports(
-    view: View, account: int, sequence: int, last: int, max_bytes: int, *, in_memory: bool = False
+    view: JournalView, account: int, sequence: int, last: int, max_bytes: int, *, in_memory: bool = False
 ) -> Step | FeedGap | None:
     """The next full reports of an account."""
     step = cursors.reports_after(view, account, sequence, max_bytes, in_memory=in_memory)
@@ -35,7 +35,7 @@ def next_reports(
 
 
 def next_steps(
-    view: View, instrument: int, sequence: int, last: int, max_bytes: int, *, in_memory: bool = False
+    view: JournalView, instrument: int, sequence: int, last: int, max_bytes: int, *, in_memory: bool = False
 ) -> list[Step] | FeedGap | None:
     """What the next batches have done in a book; the first of them may begin before ``sequence``."""
     steps = cursors.steps_after(view, instrument, sequence, max_bytes, in_memory=in_memory)
@@ -44,7 +44,7 @@ def next_steps(
     return _gap(view, steps[0].previous if steps else last)
 
 
-def _gap(view: View, sequence: int) -> FeedGap:
+def _gap(view: JournalView, sequence: int) -> FeedGap:
     return FeedGap(sequence, view.complete_since(view.gaps))
 
 

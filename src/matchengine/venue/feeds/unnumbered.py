@@ -14,10 +14,10 @@ from matchengine.venue.journal.queries import Page, ReportQuery
 from matchengine.venue.journal.records import REPORTS, UNNUMBERED, Match
 
 if TYPE_CHECKING:
-    from matchengine.venue.journal.view import View
+    from matchengine.venue.journal.view import JournalView
 
 
-def last_report(view: View, query: ReportQuery, until: int) -> Page[bytes]:
+def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes]:
     """The last report of the order with the id or the client id of the query, which may be its rejection."""
     if query.account is None:
         match = Match(key=UNNUMBERED, last_index=until, first_order_id=query.order_id, last_order_id=query.order_id)
@@ -26,12 +26,12 @@ def last_report(view: View, query: ReportQuery, until: int) -> Page[bytes]:
     return _last(view, match, 1)
 
 
-def parties(view: View, trade_id: int, until: int) -> Page[bytes]:
+def parties(view: JournalView, trade_id: int, until: int) -> Page[bytes]:
     """Both reports of a trade, the taker's first; or none."""
     return _last(view, Match(key=UNNUMBERED, last_index=until, first_trade_id=trade_id, last_trade_id=trade_id), 2)
 
 
-def _last(view: View, match: Match, count: int) -> Page[bytes]:
+def _last(view: JournalView, match: Match, count: int) -> Page[bytes]:
     blocks = (block for table in reversed(view.tables) for block in table.blocks(REPORTS, match, is_reversed=True))
     reports = (report for block in blocks for report in reversed(loops.split(loops.select(block, match))))
     # A rejected cancellation says nothing about the order.

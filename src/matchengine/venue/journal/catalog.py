@@ -17,7 +17,7 @@ import msgspec
 
 from matchengine.venue.journal.block_files import Directory
 from matchengine.venue.journal.records import FINGERPRINT_BYTES, PARTITIONS, Summary
-from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.segment import JournalSegment
 
 SUFFIX: Final = ".catalog"
 #: Segments in a catalog.
@@ -27,7 +27,7 @@ MEMBERS: Final = 32
 class Catalog:
     """A file of ``disk_bytes`` about ``members``, some of which may be gone.  All methods raise DamageError."""
 
-    def __init__(self, directory: Directory, name: str, members: Sequence[Segment], disk_bytes: int) -> None:
+    def __init__(self, directory: Directory, name: str, members: Sequence[JournalSegment], disk_bytes: int) -> None:
         self._directory, self.name, self.members, self.disk_bytes = directory, name, members, disk_bytes
 
     @classmethod
@@ -37,10 +37,10 @@ class Catalog:
             members = msgspec.msgpack.decode(file.block(0), type=list[tuple[Summary, int]])
             if not members:
                 raise ValueError("it has no member")
-            return cls(directory, name, [Segment(directory, *member) for member in members], file.size)
+            return cls(directory, name, [JournalSegment(directory, *member) for member in members], file.size)
 
     @classmethod
-    def write(cls, directory: Directory, members: Sequence[Segment]) -> Catalog:
+    def write(cls, directory: Directory, members: Sequence[JournalSegment]) -> Catalog:
         """Write the catalog of segments; raises OSError."""
         summaries = msgspec.msgpack.encode([(member.summary, member.disk_bytes) for member in members])
         partitions = zip(*[member.fingerprints(0, PARTITIONS) for member in members], strict=True)
@@ -54,7 +54,7 @@ class Catalog:
         """That of its last member."""
         return self.members[-1].summary
 
-    def find(self, wanted: dict[int, list[bytes]]) -> Iterator[Segment]:
+    def find(self, wanted: dict[int, list[bytes]]) -> Iterator[JournalSegment]:
         """The members that have any of the fingerprints, which are given by partition."""
         start = 4 * len(self.members)
         with self._directory.open(self.name) as file:
@@ -71,7 +71,7 @@ class Catalog:
                         at = start + ends[member]
 
 
-def find(terms: Iterable[int], catalogs: Iterable[Catalog], segments: Iterable[Segment]) -> set[str]:
+def find(terms: Iterable[int], catalogs: Iterable[Catalog], segments: Iterable[JournalSegment]) -> set[str]:
     """The names of those ``segments`` in which any of the hashed terms occurs, and rarely of another one."""
     wanted = defaultdict[int, list[bytes]](list)
     for term in terms:

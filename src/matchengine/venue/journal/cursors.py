@@ -1,6 +1,6 @@
 """Reads for those who follow the journal: what comes behind a sequence, or behind a log index.
 
-Each is a function of a :class:`View`, for :meth:`Journal.read`.  With ``in_memory`` it returns None instead of reading
+Each is a function of a view, for :meth:`Journal.read`.  With ``in_memory`` it returns None instead of reading
 a file.  It returns at least one record or step if there is one, and stops soon after ``max_bytes``.
 """
 
@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from matchengine.exchange.full_reports import SEQUENCE_AT
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import ACCOUNT, BOOKS, INSTRUMENT, MARK, REPORTS, UNNUMBERED, Batch, Match, Step
-from matchengine.venue.journal.view import Part, View
+from matchengine.venue.journal.view import JournalView, Part
 
 #: What a step or a batch counts beside its records.
 _OVERHEAD: Final = 200
@@ -30,7 +30,7 @@ class Batches(NamedTuple):
     complete_since: int = 0
 
 
-def changed(view: View, after: int) -> tuple[set[int], set[int]] | None:
+def changed(view: JournalView, after: int) -> tuple[set[int], set[int]] | None:
     """The accounts and the instruments whose sequences go on behind a log index; None if any may have."""
     accounts, instruments = set[int](), set[int]()
     for table in reversed(view.tables):
@@ -42,7 +42,9 @@ def changed(view: View, after: int) -> tuple[set[int], set[int]] | None:
     return None
 
 
-def reports_after(view: View, account: int, sequence: int, max_bytes: int, *, in_memory: bool = False) -> Step | None:
+def reports_after(
+    view: JournalView, account: int, sequence: int, max_bytes: int, *, in_memory: bool = False
+) -> Step | None:
     """Consecutive full reports of an account, as one step without index and time.
 
     If its ``previous`` is not ``sequence``, the reports between the two are lacking.  So are all behind ``sequence`` if
@@ -67,7 +69,7 @@ def reports_after(view: View, account: int, sequence: int, max_bytes: int, *, in
 
 
 def steps_after(
-    view: View, instrument: int, sequence: int, max_bytes: int, *, in_memory: bool = False
+    view: JournalView, instrument: int, sequence: int, max_bytes: int, *, in_memory: bool = False
 ) -> list[Step] | None:
     """Consecutive steps of an instrument that end behind a sequence, with their book updates.
 
@@ -87,7 +89,9 @@ def steps_after(
     return found
 
 
-def batches_after(view: View, after: int, until: int, max_bytes: int, *, in_memory: bool = False) -> Batches | None:
+def batches_after(
+    view: JournalView, after: int, until: int, max_bytes: int, *, in_memory: bool = False
+) -> Batches | None:
     """The next batches behind the index ``after``, and at most up to ``until``, which has been applied."""
     if after >= until:
         return Batches([], after)
@@ -138,7 +142,7 @@ def _blocks(parts: Sequence[Part], column: int, match: Match) -> Iterator[bytes]
         yield from part.blocks(column, match)
 
 
-def _parts_behind(view: View, column: int, match: Match, *, in_memory: bool) -> Sequence[Part] | None:
+def _parts_behind(view: JournalView, column: int, match: Match, *, in_memory: bool) -> Sequence[Part] | None:
     """Parts that have all of a run from its ``first_sequence`` on."""
     key, tables = match.key, view.tables
     for place in range(len(tables) - 1, -1, -1):

@@ -1,7 +1,7 @@
 """The journal of a node: tables in memory, which become segments on disk.
 
 Rules of this file.  The node's thread appends and seals, without IO.  All that writes may run on any other thread, one
-at a time.  A reader works on a :class:`View`, which never changes; a file leaves the view before it leaves the disk.
+at a time.  A reader works on a view, which never changes; a file leaves the view before it leaves the disk.
 Whatever is not in a whole, readable segment is missing, so there is nothing to repair after a crash.
 """
 
@@ -23,9 +23,9 @@ from matchengine.venue.journal.block_files import DamageError, Directory
 from matchengine.venue.journal.catalog import Catalog
 from matchengine.venue.journal.records import Batch, Gap
 from matchengine.venue.journal.retention import Retention
-from matchengine.venue.journal.segment import Segment, compress, decompress
+from matchengine.venue.journal.segment import JournalSegment, compress, decompress
 from matchengine.venue.journal.table import Table
-from matchengine.venue.journal.view import Checkpoint, View
+from matchengine.venue.journal.view import Checkpoint, JournalView
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -45,7 +45,7 @@ _CHECKPOINT: Final = ".checkpoint"
 _SET_ASIDE: Final = ".damaged"
 
 
-class Status(NamedTuple):
+class Holdings(NamedTuple):
     """As ``JournalStatus`` in journal.proto."""
 
     complete_after: int
@@ -69,7 +69,7 @@ class Journal:
         self._on_damage: Callable[[str], None] = lambda _text: None
         self._table = Table(0, 0)
         #: What it has now.  A reader that may meet a file goes through :meth:`read`.
-        self.view = View((self._table,))
+        self.view = JournalView((self._table,))
         self._changing = Lock()
         self._writing = RLock()
         self._scrubbed = ""
@@ -134,7 +134,7 @@ class Journal:
 
     # --- on any thread ---------------------------------------------------------------------
 
-    def read(self, reader: Callable[Concatenate[View, P], R], *arguments: P.args, **options: P.kwargs) -> R:
+    def read(self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs) -> R:
         """The result of a function of :mod:`cursors` or :mod:`queries`.  What it finds damaged becomes missing."""
         while True:
             view = self.view
@@ -143,11 +143,11 @@ class Journal:
             except DamageError as error:
                 self._lose(view, error)
 
-    def status(self) -> Status:
+    def status(self) -> Holdings:
         """What it has."""
         view = self.view
         after = view.gaps[-1].until if view.gaps else 0
-        return Status(after, view.complete_since(view.gaps), view.missing, view.durable, view.disk_bytes)
+        return Holdings(after, view.complete_since(view.gaps), view.missing, view.durable, view.disk_bytes)
 
     def wants_checkpoint(self, time: int) -> bool:
         """Whether a snapshot of this exchange time should be kept."""
@@ -171,7 +171,7 @@ class Journal:
         with self._writing:
             for table in self.view.tables[:-1] if self._directory is not None else ():
                 if table.summary.after >= self.view.durable:
-                    self._add(Segment.write(self._disk, table))
+                    self._add(JournalSegment.write(self._disk, table))
 
     def stand_at(self, index: int, time: int) -> None:
         """Go on behind ``index``, where a snapshot has put the exchange; nothing may be appended meanwhile.
@@ -208,7 +208,7 @@ class Journal:
                     raise ValueError(f"batch: index {batch.index} is not the next one behind {after} up to {until}")
                 table.append(batch)
             table.summary.until = until
-            self._add(Segment.write(self._disk, table))
+            self._add(JournalSegment.write(self._disk, table))
 
     def add_checkpoint(self, index: int, time: int, chunks: Iterable[bytes]) -> None:
         """Keep the snapshot of the exchange behind a log entry."""
@@ -285,9 +285,9 @@ class Journal:
         dropped, dropped_time = next(opened(_DROPPED, _open_dropped, names - {_DROPPED}), (0, 0))
         catalogs = tuple(opened(catalog.SUFFIX, Catalog.open))
         listed = {member.name: member for each in catalogs for member in each.members if member.name in names}
-        found = [*listed.values(), *opened(segment.SUFFIX, Segment.open, listed)]
+        found = [*listed.values(), *opened(segment.SUFFIX, JournalSegment.open, listed)]
         # A crash leaves the segments that a merged one replaces, and those that were being dropped.
-        kept, end, time = set[Segment](), dropped, dropped_time
+        kept, end, time = set[JournalSegment](), dropped, dropped_time
         found.sort(key=lambda each: (each.summary.after, -each.summary.until))
         for each in found:
             if each.summary.after >= end:
@@ -295,19 +295,19 @@ class Journal:
                 end, time = each.summary.until, each.summary.time
         self._table = Table(end, time)
         checkpoints = tuple(opened(_CHECKPOINT, _open_checkpoint))
-        self.view = View((self._table,), tuple(found), catalogs, checkpoints, end, dropped, dropped_time)
+        self.view = JournalView((self._table,), tuple(found), catalogs, checkpoints, end, dropped, dropped_time)
         self._keep(kept.__contains__, lambda each: each.entry >= dropped)
 
-    def _add(self, added: Segment) -> None:
+    def _add(self, added: JournalSegment) -> None:
         """Put a new segment in the place of those whose entries it has."""
         after, until = added.summary.after, added.summary.until
         self._keep(lambda each: each.summary.until <= after or each.summary.after >= until, added=added)
 
     def _keep(
         self,
-        keeps_segment: Callable[[Segment], bool],
+        keeps_segment: Callable[[JournalSegment], bool],
         keeps_checkpoint: Callable[[Checkpoint], bool] = lambda _checkpoint: True,
-        added: Segment | None = None,
+        added: JournalSegment | None = None,
         **changes: Any,
     ) -> None:
         """Change the view, and then remove the files that it does not have any more."""
@@ -327,7 +327,7 @@ class Journal:
         if len(segments) - (added is not None) < len(before.segments) or checkpoints != before.checkpoints:
             self._disk.remove(sorted(_names(before) - _names(view)))
 
-    def _trimmed(self, view: View) -> View:
+    def _trimmed(self, view: JournalView) -> JournalView:
         """The view without the oldest tables that do not fit the memory, or are beyond the retention."""
         tables, size = [*view.tables], sum(table.memory_bytes for table in view.tables[:-1]) + self._table_bytes
         while len(tables) > 1 and (size > self._memory_bytes or tables[0].summary.after < view.dropped):
@@ -339,7 +339,7 @@ class Journal:
             size -= tables.pop(0).memory_bytes
         return replace(view, tables=tuple(tables))
 
-    def _discard_behind(self, view: View, index: int, time: int) -> None:
+    def _discard_behind(self, view: JournalView, index: int, time: int) -> None:
         # First, because other entries may come to have the names of the discarded ones.
         stale = [each for each in view.catalogs if each.last.until > index]
         with self._changing:
@@ -354,14 +354,14 @@ class Journal:
                 for batch in takewhile(lambda batch: batch.index <= index, each.batches()):
                     table.append(batch)
                 table.summary.until = index
-                self._add(Segment.write(self._disk, table))
+                self._add(JournalSegment.write(self._disk, table))
         self._keep(lambda each: each.summary.until <= index, lambda each: each.entry <= index)
 
-    def _merge(self, view: View) -> None:
+    def _merge(self, view: JournalView) -> None:
         for some in retention.mergeable(view, self._table_bytes):
-            self._add(Segment.merge(self._disk, some))
+            self._add(JournalSegment.merge(self._disk, some))
 
-    def _enter_in_catalogs(self, view: View) -> None:
+    def _enter_in_catalogs(self, view: JournalView) -> None:
         listed = {member.name for each in view.catalogs for member in each.members}
         others = [each for each in view.segments if each.name not in listed]
         for start in range(0, len(others) - catalog.MEMBERS + 1, catalog.MEMBERS):
@@ -369,7 +369,7 @@ class Journal:
             with self._changing:
                 self.view = replace(self.view, catalogs=(*self.view.catalogs, added))
 
-    def _lose(self, seen: View, error: DamageError) -> None:
+    def _lose(self, seen: JournalView, error: DamageError) -> None:
         """Take a damaged file out of the view, unless it has only been merged or dropped since the reader began."""
         with self._changing:
             view = self.view
@@ -393,7 +393,7 @@ class Journal:
         self._on_damage(str(error))
 
 
-def _names(view: View) -> set[str]:
+def _names(view: JournalView) -> set[str]:
     names = {each.name for files in (view.segments, view.catalogs) for each in files}
     return names.union(_checkpoint_name(each.entry) for each in view.checkpoints)
 

@@ -1,6 +1,6 @@
 """The queries of journal.proto on packed records.
 
-Each is a function of a :class:`View`, for :meth:`Journal.read`.  It sees the log up to the index ``until``, which has
+Each is a function of a view, for :meth:`Journal.read`.  It sees the log up to the index ``until``, which has
 been applied.  Rejections are in no answer but that of :func:`last_report`.
 
 Rules of this file.  A token counts in the log, never in segments, so it holds on every node.  An answer has
@@ -39,8 +39,8 @@ from matchengine.venue.journal.records import (
     Gap,
     Match,
 )
-from matchengine.venue.journal.segment import Segment
-from matchengine.venue.journal.view import Part, View
+from matchengine.venue.journal.segment import JournalSegment
+from matchengine.venue.journal.view import JournalView, Part
 
 R = TypeVar("R")
 
@@ -93,7 +93,7 @@ class TradeQuery(msgspec.Struct, frozen=True, kw_only=True):
     first_trade_id: int = 0
 
 
-class Candle(msgspec.Struct):
+class TickCandle(msgspec.Struct):
     """The trades of one instrument in an interval, in ticks and lots."""
 
     instrument: int
@@ -110,7 +110,7 @@ class Candle(msgspec.Struct):
     taker_buy_volume: int
     taker_buy_notional: int
 
-    def add(self, later: Candle) -> None:
+    def add(self, later: TickCandle) -> None:
         """Take in the later trades of the same interval."""
         self.high, self.low = max(self.high, later.high), min(self.low, later.low)
         self.close, self.last_trade_id = later.close, later.last_trade_id
@@ -137,7 +137,7 @@ _Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int
 # --- reports and orders --------------------------------------------------------------------
 
 
-def reports(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
     """Full reports, in the order of the log."""
     match = _report_match(query, until)
     if query.executions:
@@ -156,7 +156,7 @@ def reports(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[
     return _with_gaps(view, page, [*gaps, *[gap for gap in passed if gap.after < order.index]], query)
 
 
-def orders(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
     """The last report of each order, in the order of their ids.  A list has the orders whose first report is kept."""
     after = _token(paging)[0]
     match = _report_match(query, until)
@@ -181,7 +181,7 @@ def orders(view: View, query: ReportQuery, paging: Paging, until: int) -> Page[b
     return _with_gaps(view, page, gaps, query)
 
 
-def last_reports(view: View, account: int | None, order_ids: Sequence[int], until: int) -> Page[bytes]:
+def last_reports(view: JournalView, account: int | None, order_ids: Sequence[int], until: int) -> Page[bytes]:
     """The last report of each of these orders, of an account or of any; empty for an order that has none here."""
     last = dict.fromkeys(order_ids, b"")
     ids = [order_id for order_id in last if 0 < order_id <= MAX_INT64]
@@ -209,7 +209,7 @@ def last_reports(view: View, account: int | None, order_ids: Sequence[int], unti
     return Page([last[order_id] for order_id in order_ids], complete_since=view.complete_since(gaps))
 
 
-def last_report(view: View, query: ReportQuery, until: int) -> Page[bytes]:
+def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes]:
     """The last report of the order with the id or the client id of the query, which may be its rejection."""
     last, gaps = _find_order(view, query, until)
     if query.account is not None and not query.order_id:
@@ -224,7 +224,7 @@ def last_report(view: View, query: ReportQuery, until: int) -> Page[bytes]:
     return _with_gaps(view, Page([last] if last else []), gaps, query)
 
 
-def parties(view: View, trade_id: int, until: int) -> Page[bytes]:
+def parties(view: JournalView, trade_id: int, until: int) -> Page[bytes]:
     """Both reports of a trade, the taker's or in an auction the buyer's first; or none."""
     if not 0 < trade_id <= MAX_INT64:
         return Page([])
@@ -247,7 +247,7 @@ def _report_match(query: ReportQuery, until: int) -> Match:
     )
 
 
-def _report_parts(view: View, match: Match) -> Sequence[Part]:
+def _report_parts(view: JournalView, match: Match) -> Sequence[Part]:
     parts = _overlapping(view.parts, match)
     if match.key == ANY:
         return parts
@@ -275,7 +275,7 @@ def _entered(parts: Sequence[Part], order_ids: Iterable[int]) -> dict[Part, list
     return found
 
 
-def _with_old_orders(view: View, parts: Sequence[Part], order_ids: Sequence[int]) -> list[Part]:
+def _with_old_orders(view: JournalView, parts: Sequence[Part], order_ids: Sequence[int]) -> list[Part]:
     """The parts that may have reports of orders that were entered before them."""
     if not order_ids:
         return []
@@ -283,7 +283,7 @@ def _with_old_orders(view: View, parts: Sequence[Part], order_ids: Sequence[int]
     return view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later)
 
 
-def _find_order(view: View, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:
+def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:
     """The last report of the order that a query names, or nothing, and the gaps that may have a better one."""
     order_id, gaps = query.order_id, list[Gap]()
     if query.cl_ord_id:
@@ -301,7 +301,7 @@ def _find_order(view: View, query: ReportQuery, until: int) -> tuple[bytes, list
     return b"", _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(order_id, MAX_INT64)))
 
 
-def _last_named(view: View, account: int, match: Match) -> tuple[bytes, Part | None]:
+def _last_named(view: JournalView, account: int, match: Match) -> tuple[bytes, Part | None]:
     """The last matching report with a client id, and its part."""
     parts = view.having([loops.term(CLIENT_ID, account, match.cl_ord_id)], _overlapping(view.parts, match))
     for part in reversed(parts):
@@ -326,7 +326,7 @@ def _order_id(report: bytes) -> int:
 # --- trades and candles --------------------------------------------------------------------
 
 
-def trades(view: View, query: TradeQuery, paging: Paging, until: int) -> Page[tuple[int, bytes]]:
+def trades(view: JournalView, query: TradeQuery, paging: Paging, until: int) -> Page[tuple[int, bytes]]:
     """Packed trades, each with its instrument."""
 
     def read(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, tuple[int, bytes]]], int]]:
@@ -344,8 +344,8 @@ def trades(view: View, query: TradeQuery, paging: Paging, until: int) -> Page[tu
 
 
 def candles(
-    view: View, query: TradeQuery, paging: Paging, until: int, *, interval: int, origin: int = 0
-) -> Page[Candle]:
+    view: JournalView, query: TradeQuery, paging: Paging, until: int, *, interval: int, origin: int = 0
+) -> Page[TickCandle]:
     """Candles by time and instrument.  The limit counts times, and a candle is never divided between pages."""
     origin %= interval
 
@@ -355,7 +355,7 @@ def candles(
     match = _match(query, until)
     first = max(match.first_time, _token(paging)[0]) if paging.after else match.first_time
     match = replace(match, first_time=start(first), last_time=start(match.last_time + 1) - 1)
-    found, more, scanned = dict[int, dict[int, Candle]](), False, 0
+    found, more, scanned = dict[int, dict[int, TickCandle]](), False, 0
     parts = _trade_parts(view, query, match)
     for part in reversed(parts) if paging.newest else parts:
         if not _overlapping([part], match):
@@ -384,11 +384,11 @@ def candles(
     return page
 
 
-def _trade_parts(view: View, query: TradeQuery, match: Match) -> list[Part]:
+def _trade_parts(view: JournalView, query: TradeQuery, match: Match) -> list[Part]:
     return view.having([loops.term(TRADES, number) for number in query.instruments], _overlapping(view.parts, match))
 
 
-def _add_candles(found: dict[int, dict[int, Candle]], more: Iterable[Candle]) -> None:
+def _add_candles(found: dict[int, dict[int, TickCandle]], more: Iterable[TickCandle]) -> None:
     for candle in more:
         known = found.setdefault(candle.time, {}).setdefault(candle.instrument, candle)
         if known is not candle:
@@ -402,7 +402,7 @@ def _only_interval(part: Part, match: Match, interval: int, origin: int) -> int 
     summary = part.summary
     time = summary.min_time - (summary.min_time - origin) % interval
     if (
-        isinstance(part, Segment)
+        isinstance(part, JournalSegment)
         and match.first_time <= time <= summary.max_time <= min(time + interval - 1, match.last_time)
         and summary.until <= match.last_index
         and match.first_trade_id <= summary.first_trade_id
@@ -411,14 +411,14 @@ def _only_interval(part: Part, match: Match, interval: int, origin: int) -> int 
     return None
 
 
-def _fold(part: Part, match: Match, interval: int, origin: int) -> list[Candle]:
+def _fold(part: Part, match: Match, interval: int, origin: int) -> list[TickCandle]:
     packed = b"".join([loops.trades(block, match) for block in part.blocks(BOOKS, match)])
-    return [Candle(match.key, *fields) for fields in loops.fold(packed, interval, origin)]
+    return [TickCandle(match.key, *fields) for fields in loops.fold(packed, interval, origin)]
 
 
 # The statistics of a day are asked for again and again.
 @lru_cache(maxsize=8192)
-def _whole_candle(segment: Part, instrument: int) -> list[Candle]:
+def _whole_candle(segment: Part, instrument: int) -> list[TickCandle]:
     return _fold(segment, Match(key=instrument, first_trade_id=1), MAX_INT64, 0)
 
 
@@ -461,7 +461,7 @@ def _overlapping(parts: Sequence[Part], match: Match) -> list[Part]:
 
 
 def _page(
-    view: View, parts: Sequence[Part], match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
+    view: JournalView, parts: Sequence[Part], match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
 ) -> tuple[Page[R], list[Gap]]:
     """A page of the matching rows, and the gaps that it passes.  With ``needs_row``, it is empty only at the end."""
     index, count = _token(paging)
@@ -503,7 +503,7 @@ def _page(
 # --- gaps ----------------------------------------------------------------------------------
 
 
-def _within(view: View, gaps: Iterable[Gap], match: Match) -> list[Gap]:
+def _within(view: JournalView, gaps: Iterable[Gap], match: Match) -> list[Gap]:
     """The gaps that may have matching records, by what is known of the parts around them."""
     found = [
         gap
@@ -522,13 +522,13 @@ def _within(view: View, gaps: Iterable[Gap], match: Match) -> list[Gap]:
     return found
 
 
-def _gaps_while_open(view: View, last: Iterable[bytes]) -> list[Gap]:
+def _gaps_while_open(view: JournalView, last: Iterable[bytes]) -> list[Gap]:
     """The gaps behind any of the reports that leaves its order open."""
     first = min((_index(report) for report in last if report[1] in _OPEN), default=MAX_INT64)
     return [gap for gap in view.gaps if gap.after >= first]
 
 
-def _with_gaps(view: View, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
+def _with_gaps(view: JournalView, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
     """The page with ``complete_since``, unless the sequence of the query goes on without a break across all gaps."""
     if isinstance(query, TradeQuery):
         column, kind, keys = BOOKS, INSTRUMENT, query.instruments

@@ -11,8 +11,8 @@ from heapq import merge
 from typing import Final
 
 from matchengine.exchange.types import MAX_INT64
-from matchengine.venue.journal.segment import Segment
-from matchengine.venue.journal.view import View
+from matchengine.venue.journal.segment import JournalSegment
+from matchengine.venue.journal.view import JournalView
 
 #: A full journal has about so many checkpoints.
 _STEPS: Final = 8
@@ -30,7 +30,7 @@ class Retention:
         """About so much goes at a time."""
         return self.max_bytes // _STEPS
 
-    def wants_checkpoint(self, view: View, time: int) -> bool:
+    def wants_checkpoint(self, view: JournalView, time: int) -> bool:
         """Whether a snapshot of this exchange time is far enough from the last checkpoint, or a gap lies between."""
         if not view.checkpoints and view.gaps:
             return True
@@ -46,7 +46,7 @@ class Retention:
             or time - since >= self.max_age_ns // _STEPS
         )
 
-    def cut(self, view: View, now_ns: int) -> tuple[int, int]:
+    def cut(self, view: JournalView, now_ns: int) -> tuple[int, int]:
         """The index up to which the entries go, and the exchange's time at it."""
         stops = [(each.entry, each.time) for each in view.checkpoints]
         by_age = by_size = (view.dropped, view.dropped_time)
@@ -70,12 +70,12 @@ class Retention:
         return max(by_age, by_size)
 
 
-def mergeable(view: View, table_bytes: int) -> Iterator[list[Segment]]:
+def mergeable(view: JournalView, table_bytes: int) -> Iterator[list[JournalSegment]]:
     """Stretches of small segments to which nothing will be added, each for one segment of at most ``table_bytes``."""
     stops = {each.entry for each in view.checkpoints}
     # A large segment is not written again for the sake of a small one.
     small = [each for each in view.segments if 2 * each.summary.size <= table_bytes]
-    some, size = list[Segment](), 0
+    some, size = list[JournalSegment](), 0
     for segment in small:
         # Empty segments count too, so that their number stays bounded.
         more, after = max(segment.summary.size, table_bytes // 64 + 1), segment.summary.after

@@ -36,7 +36,7 @@ _Size: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
 _Head: TypeAlias = tuple[int, int, int, int, str, _Size, _Size, _Size, _Size]
 
 
-class Segment:
+class JournalSegment:
     """A file of ``disk_bytes`` in a directory.  All methods raise DamageError, and may be called on any thread."""
 
     __slots__ = ("_directory", "disk_bytes", "name", "summary")
@@ -46,7 +46,7 @@ class Segment:
         self.name = _name(summary)
 
     @classmethod
-    def open(cls, directory: Directory, name: str) -> Segment:
+    def open(cls, directory: Directory, name: str) -> JournalSegment:
         """The segment in a file, of which only the summary is read."""
         with directory.open(name) as file:
             summary = msgspec.msgpack.decode(file.block(_SUMMARY), type=Summary)
@@ -55,7 +55,7 @@ class Segment:
             return cls(directory, summary, file.size)
 
     @classmethod
-    def write(cls, directory: Directory, table: Table) -> Segment:
+    def write(cls, directory: Directory, table: Table) -> JournalSegment:
         """Write a table to which nothing is appended any more; raises OSError."""
         heads, commands = list[_Head](), list[bytes]()
         for each in table.batches():
@@ -79,7 +79,7 @@ class Segment:
         return cls._write(directory, table, heads, b"".join(commands))
 
     @classmethod
-    def merge(cls, directory: Directory, segments: Sequence[Segment]) -> Segment:
+    def merge(cls, directory: Directory, segments: Sequence[JournalSegment]) -> JournalSegment:
         """Write consecutive segments as one; raises OSError."""
         first, last = segments[0].summary, segments[-1].summary
         table, heads, commands = Table(first.after, first.since), list[_Head](), list[bytes]()
@@ -95,7 +95,7 @@ class Segment:
         return cls._write(directory, table, heads, b"".join(commands))
 
     @classmethod
-    def _write(cls, directory: Directory, table: Table, heads: list[_Head], commands: bytes) -> Segment:
+    def _write(cls, directory: Directory, table: Table, heads: list[_Head], commands: bytes) -> JournalSegment:
         reports, books = (runs.encode(BLOCK_BYTES) for runs in table.columns)
         blocks = [
             msgspec.msgpack.encode(table.summary),
@@ -193,7 +193,7 @@ def _content(file: BlockFile) -> tuple[list[_Head], bytes, bytes, bytes]:
 
 # A drop copy comes back for the next batches of the same segment.
 @lru_cache(maxsize=3)
-def _batches(segment: Segment, directory: Directory) -> list[Batch]:
+def _batches(segment: JournalSegment, directory: Directory) -> list[Batch]:
     with directory.open(segment.name) as file:
         heads, commands, reports, books = _content(file)
         found, command_at, report_at, book_at = [], 0, 0, 0

@@ -9,10 +9,10 @@ from typing import NamedTuple, TypeAlias
 
 from matchengine.venue.journal import catalog
 from matchengine.venue.journal.records import Gap
-from matchengine.venue.journal.segment import Segment
+from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.table import Table
 
-Part: TypeAlias = Segment | Table
+Part: TypeAlias = JournalSegment | Table
 
 
 class Checkpoint(NamedTuple):
@@ -24,7 +24,7 @@ class Checkpoint(NamedTuple):
 
 
 @dataclass(frozen=True)
-class View:
+class JournalView:
     """Everything is in the order of the log.  Only the last table changes: it takes all further entries.
 
     ``tables`` are consecutive, and those behind the index ``durable`` are in no segment yet.  The entries up to
@@ -32,7 +32,7 @@ class View:
     """
 
     tables: tuple[Table, ...]
-    segments: tuple[Segment, ...] = ()
+    segments: tuple[JournalSegment, ...] = ()
     catalogs: tuple[catalog.Catalog, ...] = ()
     checkpoints: tuple[Checkpoint, ...] = ()
     durable: int = 0
@@ -70,5 +70,5 @@ class View:
 
     def having(self, terms: Iterable[int], parts: Sequence[Part]) -> list[Part]:
         """Those of ``parts`` in which any of the hashed terms may occur."""
-        names = catalog.find(terms, self.catalogs, [part for part in parts if isinstance(part, Segment)])
+        names = catalog.find(terms, self.catalogs, [part for part in parts if isinstance(part, JournalSegment)])
         return [part for part in parts if isinstance(part, Table) or part.name in names]

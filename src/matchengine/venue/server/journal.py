@@ -16,7 +16,7 @@ from matchengine.venue.server.drop_copy import send_batches
 from matchengine.venue.server.journal_upkeep import JournalUpkeep
 
 if TYPE_CHECKING:
-    from matchengine.venue.journal.view import View
+    from matchengine.venue.journal.view import JournalView
     from matchengine.venue.server.journal_pages import JournalPages
     from matchengine.venue.server.subscribers import Subscribers
 
@@ -42,7 +42,7 @@ class JournalService(JournalUpkeep):
         return await self._reports(request, queries.orders)
 
     async def _reports(
-        self, request: pb.ReportQuery, reader: Callable[[View, queries.ReportQuery, queries.Paging, int], Any]
+        self, request: pb.ReportQuery, reader: Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Any]
     ) -> pb.ReportPage:
         if request.all_accounts and request.account:
             raise InvalidArgumentError(f"account: {request.account}, with all_accounts; give only one of the two")

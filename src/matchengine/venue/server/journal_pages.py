@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.v1.exchange_pb2 import Report
     from matchengine.venue.exchange_machine import RecordedExchange
-    from matchengine.venue.journal.view import View
+    from matchengine.venue.journal.view import JournalView
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -56,7 +56,9 @@ class JournalPages:
         self._engine = exchange.engine
         self._share = WorkShare()
 
-    async def read(self, reader: Callable[Concatenate[View, P], R], *arguments: P.args, **options: P.kwargs) -> R:
+    async def read(
+        self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs
+    ) -> R:
         """See :meth:`Journal.read`."""
         try:
             return await self._share.on_thread(lambda: self._exchange.journal.read(reader, *arguments, **options))
@@ -79,7 +81,7 @@ class JournalPages:
     # --- reports and orders ----------------------------------------------------------------
 
     async def reports(
-        self, request: pb.ReportQuery, reader: Callable[[View, queries.ReportQuery, queries.Paging, int], Any]
+        self, request: pb.ReportQuery, reader: Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Any]
     ) -> pb.ReportPage:
         """The page that ``reader`` finds, which is that of reports or of orders."""
         _check_times(request)
@@ -197,17 +199,17 @@ def _cl_ord_id(client_id: str) -> int:
     return number
 
 
-def _candle(parts: list[queries.Candle], instruments: dict[int, Instrument]) -> pb.Candle:
+def _candle(parts: list[queries.TickCandle], instruments: dict[int, Instrument]) -> pb.Candle:
     """The candle of an interval, from those of the instruments that the symbol had in it, in their order."""
     prices = max(instruments[part.instrument].price_decimals for part in parts)
     quantities = max(instruments[part.instrument].quantity_decimals for part in parts)
 
-    def in_common_units() -> Iterator[queries.Candle]:
+    def in_common_units() -> Iterator[queries.TickCandle]:
         for part in parts:
             instrument = instruments[part.instrument]
             tick = instrument.tick_size * 10 ** (prices - instrument.price_decimals)
             lot = instrument.lot_size * 10 ** (quantities - instrument.quantity_decimals)
-            yield queries.Candle(
+            yield queries.TickCandle(
                 part.instrument, part.time, part.open * tick, part.high * tick, part.low * tick, part.close * tick,
                 part.trades, part.first_trade_id, part.last_trade_id, part.volume * lot, part.notional * tick * lot,
                 part.taker_buy_volume * lot, part.taker_buy_notional * tick * lot,
