@@ -11,7 +11,7 @@ import pytest
 
 from matchengine import data
 from matchengine.data.tables import joined, level_table, report_table, trade_table
-from matchengine.gateways.web.candles import INTERVALS, Series, candle_of
+from matchengine.gateways.web.candles import INTERVALS, CandleSeries, candle_of
 from matchengine.v1 import exchange_pb2 as pb
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
@@ -70,7 +70,7 @@ def test_a_book_has_the_bids_before_the_asks():
 
 @pytest.mark.parametrize("interval", INTERVALS)
 def test_candles_are_those_of_the_gateway(interval):
-    trades, gateway = some_trades(3, 1_000, 2e9 if interval == "1s" else 3e12), Series(interval, 0, "", 0)
+    trades, gateway = some_trades(3, 1_000, 2e9 if interval == "1s" else 3e12), CandleSeries(interval, 0, "", 0)
     gateway.extend(candle_of([trade]) for trade in trades)
     wanted = list(gateway.candles.values())
     found = data.candles(trade_table(trades), interval)

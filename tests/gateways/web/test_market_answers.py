@@ -4,7 +4,7 @@ import pytest
 
 from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.markets import balances, exchange_info, market_of
-from matchengine.gateways.web.stream_names import Source, StreamName, parse_stream
+from matchengine.gateways.web.stream_names import StreamName, StreamSource, parse_stream
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -51,11 +51,11 @@ def test_balances_are_positions():
 @pytest.mark.parametrize(
     ("name", "found"),
     [
-        ("acme@depth@100ms", StreamName("acme", Source.BOOK, "depth")),
-        ("A@B@depth20@100ms", StreamName("A@B", Source.BOOK, "depth20")),
-        ("A@B@trade", StreamName("A@B", Source.TRADES, "trade")),
-        ("ACME@depth5", StreamName("ACME", Source.BOOK, "depth5")),
-        ("acme@kline_1m", StreamName("acme", Source.TRADES, "kline_1m")),
+        ("acme@depth@100ms", StreamName("acme", StreamSource.BOOK, "depth")),
+        ("A@B@depth20@100ms", StreamName("A@B", StreamSource.BOOK, "depth20")),
+        ("A@B@trade", StreamName("A@B", StreamSource.TRADES, "trade")),
+        ("ACME@depth5", StreamName("ACME", StreamSource.BOOK, "depth5")),
+        ("acme@kline_1m", StreamName("acme", StreamSource.TRADES, "kline_1m")),
     ],
 )
 def test_streams_have_names(name, found):

@@ -73,8 +73,8 @@ def start_of_latest(interval: str, until_ms: int, count: int) -> int:
     return start
 
 
-class Candle(msgspec.Struct, frozen=True, gc=False):
-    """Prices and volumes of an interval; ``taker_*`` is what buyers took."""
+class Kline(msgspec.Struct, frozen=True, gc=False):
+    """A candle with the sums that Binance tells; ``taker_*`` is what buyers took."""
 
     start_ms: int
     open: str
@@ -89,11 +89,11 @@ class Candle(msgspec.Struct, frozen=True, gc=False):
     last_id: int = -1
     trades: int = 0
 
-    def joined(self, later: Candle) -> Candle:
+    def joined(self, later: Kline) -> Kline:
         """The candle with the trades of a later one as well."""
         if not self.trades:
             return msgspec.structs.replace(later, start_ms=self.start_ms)
-        return Candle(
+        return Kline(
             self.start_ms,
             self.open,
             max(self.high, later.high, key=Decimal),
@@ -109,20 +109,20 @@ class Candle(msgspec.Struct, frozen=True, gc=False):
         )
 
 
-def flat(start_ms: int, price: str) -> Candle:
+def flat(start_ms: int, price: str) -> Kline:
     """A candle without a trade."""
-    return Candle(start_ms, price, price, price, price)
+    return Kline(start_ms, price, price, price, price)
 
 
-def candle_in(found: journal_pb2.Candle) -> Candle:
+def candle_in(found: journal_pb2.Candle) -> Kline:
     """A candle of the journal."""
     sums = (found.volume, found.notional, found.taker_buy_volume, found.taker_buy_notional)
     volume, quote, taker_volume, taker_quote = (Decimal(text or 0) for text in sums)
     prices, ids = (found.open, found.high, found.low, found.close), (found.first_trade_id, found.last_trade_id)
-    return Candle(milliseconds(found.time), *prices, volume, quote, taker_volume, taker_quote, *ids, found.trades)
+    return Kline(milliseconds(found.time), *prices, volume, quote, taker_volume, taker_quote, *ids, found.trades)
 
 
-def candle_of(trades: Sequence[TradeRow]) -> Candle:
+def candle_of(trades: Sequence[TradeRow]) -> Kline:
     """A candle of at least one trade, which begins with the first."""
     prices = [decimal(trade.price) for trade in trades]
     volumes = [decimal(trade.quantity) for trade in trades]
@@ -134,23 +134,23 @@ def candle_of(trades: Sequence[TradeRow]) -> Candle:
     first, last = trades[0], trades[-1]
     ends = (first.price, plain(max(prices)), plain(min(prices)), last.price)
     start_ms, ids = milliseconds(first.exchange_time), (first.trade_id, last.trade_id)
-    return Candle(start_ms, *ends, volume, quote, taker_volume, taker_quote, *ids, len(trades))
+    return Kline(start_ms, *ends, volume, quote, taker_volume, taker_quote, *ids, len(trades))
 
 
 class Window(msgspec.Struct):
     """The trades from the start of ``candle`` up to the one with ``last_id``, added up."""
 
-    candle: Candle
+    candle: Kline
     last_id: int
     last_quantity: str = "0"
 
-    def add(self, later: Candle, last_quantity: str) -> None:
+    def add(self, later: Kline, last_quantity: str) -> None:
         """Add the next trades."""
         self.candle = self.candle.joined(later)
         self.last_id, self.last_quantity = max(self.last_id, later.last_id), last_quantity
 
 
-class Series(msgspec.Struct):
+class CandleSeries(msgspec.Struct):
     """The ``candles`` with trades from ``since_ms`` on, up to the trade with ``last_id``.
 
     ``before`` is the last price before them, or empty.
@@ -160,9 +160,9 @@ class Series(msgspec.Struct):
     since_ms: int
     before: str
     last_id: int
-    candles: dict[int, Candle] = {}
+    candles: dict[int, Kline] = {}
 
-    def extend(self, candles: Iterable[Candle]) -> None:
+    def extend(self, candles: Iterable[Kline]) -> None:
         """Add the next trades, in candles of which each lies within one interval."""
         for later in candles:
             start = interval_start(self.interval, later.start_ms)
@@ -172,10 +172,10 @@ class Series(msgspec.Struct):
                 self.candles[start] = self.candles.get(start, flat(start, "")).joined(later)
             self.last_id = max(self.last_id, later.last_id)
 
-    def first(self, limit: int, until_ms: int) -> list[Candle]:
+    def first(self, limit: int, until_ms: int) -> list[Kline]:
         """The first ``limit`` candles that begin up to ``until_ms``, also those without trades."""
         start, price = self.since_ms if self.before else next(iter(self.candles), until_ms + 1), self.before
-        found: list[Candle] = []
+        found: list[Kline] = []
         while start <= until_ms and len(found) < limit:
             found.append(self.candles.get(start) or flat(start, price))
             start, price = next_start(self.interval, start), found[-1].close

@@ -119,14 +119,15 @@ class WebGateway:
     async def _check_journal(self) -> None:
         """Log an error as soon as nodes answer, if they have no journal."""
         while True:
-            try:
-                await self.reader.journal_status()
-            except RefusedError as error:
-                logger.error("orders, fills and candles cannot be read: %(why)s", {"why": error})  # noqa: TRY400
-            except MatchEngineError:
-                await asyncio.sleep(_LOOK_AGAIN_S)
-                continue
-            return
+            await asyncio.sleep(_LOOK_AGAIN_S)
+            if self._identity.has_answered:
+                try:
+                    await self.reader.journal_status()
+                except RefusedError as error:
+                    logger.error("orders, fills and candles cannot be read: %(why)s", {"why": error})  # noqa: TRY400
+                except MatchEngineError:
+                    continue
+                return
 
     # --- markets ---------------------------------------------------------------------------
 

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from matchengine.gateways.web.candles import Candle, Window, next_start
+from matchengine.gateways.web.candles import Kline, Window, next_start
 from matchengine.gateways.web.numbers import NS_IN_MS, amount, milliseconds, milliseconds_up, plain, ratio, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import TradeRow
@@ -136,7 +136,7 @@ def aggregate_event(symbol: str, trade: TradeRow, now_ms: int) -> dict[str, Any]
     return {"e": "aggTrade", "E": now_ms, "s": symbol, **aggregate_row(trade)}
 
 
-def candle_row(candle: Candle, interval: str) -> list[Any]:
+def candle_row(candle: Kline, interval: str) -> list[Any]:
     """A row of ``klines``."""
     return [
         candle.start_ms,
@@ -154,7 +154,7 @@ def candle_row(candle: Candle, interval: str) -> list[Any]:
     ]
 
 
-def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dict[str, Any]:
+def candle_event(symbol: str, candle: Kline, interval: str, now_ms: int) -> dict[str, Any]:
     """A candle in a stream; ``x`` tells whether it is complete."""
     end_ms = next_start(interval, candle.start_ms)
     content = {
@@ -239,6 +239,6 @@ def short_day_event(row: dict[str, Any], now_ms: int) -> dict[str, Any]:
     return {"e": "24hrMiniTicker", "E": now_ms, **{name: day_event(row, now_ms)[name] for name in "scohlvq"}}
 
 
-def average(candle: Candle) -> str:
+def average(candle: Kline) -> str:
     """The mean price of a candle, or the last one before it if nothing was traded."""
     return ratio(candle.quote, candle.volume, 8) if candle.trades else candle.close

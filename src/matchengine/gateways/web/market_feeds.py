@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web.candles import DAY_MS, Candle, Series, Window, candle_of, first_start, interval_start
+from matchengine.gateways.web.candles import DAY_MS, CandleSeries, Kline, Window, candle_of, first_start, interval_start
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
@@ -69,12 +69,12 @@ class _LiveSums:
     """
 
     def __init__(self, history: MarketHistory, symbol: str) -> None:
-        self.series: dict[str, Series] = {}
+        self.series: dict[str, CandleSeries] = {}
         self.day: Window | None = None
         self._history = history
         self._symbol = symbol
         self._day_ms = 0
-        self._waiting: list[tuple[Candle, list[TradeRow]]] = []
+        self._waiting: list[tuple[Kline, list[TradeRow]]] = []
 
     def take(self, trades: list[TradeRow]) -> None:
         """Keep the next trades of the feed."""
@@ -105,7 +105,7 @@ class _LiveSums:
                 self.day.add(candle, trades[-1].quantity)
         self._waiting.clear()
 
-    def _new(self, last_id: int) -> Iterator[tuple[Candle, list[TradeRow]]]:
+    def _new(self, last_id: int) -> Iterator[tuple[Kline, list[TradeRow]]]:
         for candle, trades in self._waiting:
             if candle.last_id > last_id:
                 yield candle if candle.first_id > last_id else candle_of(_after(last_id, trades)), trades

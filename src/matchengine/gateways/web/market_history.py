@@ -21,8 +21,8 @@ from matchengine.gateways.web.candles import (
     INTERVALS,
     MONTH,
     SECOND_MS,
-    Candle,
-    Series,
+    CandleSeries,
+    Kline,
     Window,
     candle_in,
     first_start,
@@ -48,12 +48,12 @@ class _SharedQueries:
     """Runs each query once for all callers with the same arguments.  Its candles must be final."""
 
     def __init__(self) -> None:
-        self._answers: dict[object, asyncio.Task[list[Candle]]] = {}
+        self._answers: dict[object, asyncio.Task[list[Kline]]] = {}
         self._candles = 0
         self._since_s = time.monotonic()
         self._room = asyncio.Semaphore(_AT_ONCE)
 
-    async def ask(self, query: Callable[..., Awaitable[list[Candle]]], *arguments: Any) -> list[Candle]:
+    async def ask(self, query: Callable[..., Awaitable[list[Kline]]], *arguments: Any) -> list[Kline]:
         """The answer of ``query(*arguments)``."""
         if self._candles > _MOST_CANDLES or time.monotonic() - self._since_s > _SHARED_S:
             self._answers, self._candles, self._since_s = {}, 0, time.monotonic()
@@ -67,11 +67,11 @@ class _SharedQueries:
             # The traceback of a shared error would grow with each caller.
             raise error.with_traceback(None) from None
 
-    async def _run(self, query: Callable[[], Awaitable[list[Candle]]]) -> list[Candle]:
+    async def _run(self, query: Callable[[], Awaitable[list[Kline]]]) -> list[Kline]:
         async with self._room:
             return await query()
 
-    def _note(self, key: object, task: asyncio.Task[list[Candle]]) -> None:
+    def _note(self, key: object, task: asyncio.Task[list[Kline]]) -> None:
         if task.cancelled() or not isinstance(task.exception(), GapError | None):
             self._answers.pop(key, None)
         else:
@@ -111,7 +111,7 @@ class MarketHistory:
         market = await self._market(symbol)
         return await _where_kept(partial(self._window, market), "1s", since_ms, None)
 
-    async def series(self, symbol: str, interval: str, since_ms: int, until_ms: int, limit: int) -> Series:
+    async def series(self, symbol: str, interval: str, since_ms: int, until_ms: int, limit: int) -> CandleSeries:
         """Enough for the first ``limit`` candles that begin between two times, both included.
 
         GapError if the first of them is not kept whole.
@@ -119,7 +119,7 @@ class MarketHistory:
         market = await self._market(symbol)
         return await self._series(market, interval, until_ms, limit, first_start(interval, since_ms))
 
-    async def kept_series(self, symbol: str, interval: str, since_ms: int, until_ms: int, limit: int) -> Series:
+    async def kept_series(self, symbol: str, interval: str, since_ms: int, until_ms: int, limit: int) -> CandleSeries:
         """The same from the first candle that is kept whole; GapError if there is none."""
         read = partial(self._series, await self._market(symbol), interval, until_ms, limit)
         return await _where_kept(read, interval, first_start(interval, since_ms), until_ms)
@@ -140,13 +140,13 @@ class MarketHistory:
                 window.add(candle, market.last.quantity)
         return window
 
-    async def _series(self, market: _Market, interval: str, until_ms: int, limit: int, since_ms: int) -> Series:
+    async def _series(self, market: _Market, interval: str, until_ms: int, limit: int, since_ms: int) -> CandleSeries:
         market.require_kept(since_ms)
         symbol, last = market.symbol, market.last
         if not market.has_traded(since_ms):
-            return Series(interval, since_ms, last.price, last.trade_id)
+            return CandleSeries(interval, since_ms, last.price, last.trade_id)
         before = await self._lists.ask(self._read_before, symbol, since_ms)
-        series = Series(interval, since_ms, before[0].close if before else "", last.trade_id)
+        series = CandleSeries(interval, since_ms, before[0].close if before else "", last.trade_id)
         newest_ms = interval_start(interval, milliseconds(last.exchange_time))
         end_ms = min(newest_ms, first_start(interval, until_ms + 1))
         if since_ms < end_ms:
@@ -157,18 +157,18 @@ class MarketHistory:
             series.extend(await self._sum(market, newest_ms))
         return series
 
-    async def _sum(self, market: _Market, since_ms: int) -> list[Candle]:
+    async def _sum(self, market: _Market, since_ms: int) -> list[Kline]:
         """The trades from a time on: those before the minute of the last one, before its second, and in that."""
         last_ms, read = milliseconds(market.last.exchange_time), partial(self._sums.ask, self._read_one, market.symbol)
-        second_ms, found = interval_start("1s", last_ms), list[Candle]()
+        second_ms, found = interval_start("1s", last_ms), list[Kline]()
         for start_ms, end_ms in pairwise(sorted({since_ms, max(since_ms, interval_start("1m", last_ms)), second_ms})):
             found += await read(start_ms, end_ms, 0)
         return found + await read(second_ms, second_ms + SECOND_MS, market.last.trade_id)
 
     # --- queries ---------------------------------------------------------------------------
 
-    async def _read(self, symbol: str, since_ms: int, end_ms: int, length_ms: int, most: int) -> list[Candle]:
-        since, found = since_ms * NS_IN_MS, list[Candle]()
+    async def _read(self, symbol: str, since_ms: int, end_ms: int, length_ms: int, most: int) -> list[Kline]:
+        since, found = since_ms * NS_IN_MS, list[Kline]()
         pages = self._reader.pages(
             self._reader.candles,
             symbol,
@@ -185,11 +185,11 @@ class MarketHistory:
                     break
         return found
 
-    async def _read_one(self, symbol: str, since_ms: int, end_ms: int, _last_id: int) -> list[Candle]:
+    async def _read_one(self, symbol: str, since_ms: int, end_ms: int, _last_id: int) -> list[Kline]:
         """One candle, or none.  It is shared only among the callers that know the same last trade."""
         return await self._read(symbol, since_ms, end_ms, end_ms - since_ms, 1)
 
-    async def _read_before(self, symbol: str, time_ms: int) -> list[Candle]:
+    async def _read_before(self, symbol: str, time_ms: int) -> list[Kline]:
         """A candle with the last price before a time; none if no trade before it is kept."""
         try:
             page = await self._reader.past_trades(symbol, until=time_ms * NS_IN_MS, limit=1, newest=True)

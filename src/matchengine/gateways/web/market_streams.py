@@ -18,7 +18,7 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import KLINE, now_ms
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
-from matchengine.gateways.web.stream_names import Source, parse_stream
+from matchengine.gateways.web.stream_names import StreamSource, parse_stream
 
 #: Streams of one connection.
 _MOST_STREAMS: Final = 200
@@ -120,7 +120,7 @@ class MarketStreams(WebConnection):
             interval, now = wanted.stream.removeprefix(KLINE), now_ms()
             await self._gateway.history.series(symbol, interval, interval_start(interval, now), now, 1)
         feed: SharedFeed = (
-            self._gateway.books.get(symbol) if wanted.source is Source.BOOK else self._gateway.trades.get(symbol)
+            self._gateway.books.get(symbol) if wanted.source is StreamSource.BOOK else self._gateway.trades.get(symbol)
         )
         await feed.catch_up()
         opening = f'{{"stream":{msgspec.json.encode(name).decode()},"data":' if self._is_combined else ""

@@ -9,7 +9,7 @@ from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import INTERVALS
 
 
-class Source(Enum):
+class StreamSource(Enum):
     """The feed that has a stream."""
 
     TRADES = "trades"
@@ -20,15 +20,15 @@ class StreamName(NamedTuple):
     """The symbol as the client has it, often in lower case, and the name that the feed has for the stream."""
 
     symbol: str
-    source: Source
+    source: StreamSource
     stream: str
 
 
 #: Without the interval between events, which a client may choose for books only.
 _SOURCES: Final = {
-    **dict.fromkeys(("trade", "aggTrade", "lastTrades", "ticker", "miniTicker"), Source.TRADES),
-    **{f"kline_{interval}": Source.TRADES for interval in INTERVALS},
-    **dict.fromkeys(("depth", "depth5", "depth10", "depth20", "bookTicker"), Source.BOOK),
+    **dict.fromkeys(("trade", "aggTrade", "lastTrades", "ticker", "miniTicker"), StreamSource.TRADES),
+    **{f"kline_{interval}": StreamSource.TRADES for interval in INTERVALS},
+    **dict.fromkeys(("depth", "depth5", "depth10", "depth20", "bookTicker"), StreamSource.BOOK),
 }
 _PACES: Final = ("", "100ms", "1000ms")
 

@@ -119,6 +119,8 @@ test("a second click while an order is in flight is not another order", async ()
   await answer("time", { serverTime: 1 });
   assert.equal(await answer("order", { orderId: 3, executedQty: "0" }), 1);
   assert.match(byId("answer").textContent, /^Order 3/);
+  // Its reads would come in the middle of the next test.
+  clearTimeout(account.timer);
   account.forget();
   requests.length = 0;
 });
