@@ -146,7 +146,7 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
 
     Start it with `matchengine node` and the same options, and add the others with `matchengine member add`.  Orders,
     order ids and sequences go on from the backup; client sessions are closed.  Past orders and trades come
-    back if the backup was made with `--journal`.  The new cluster has an identity of its own, so clients and gateways
+    back if the backup was made with `--journal`.  The new cluster has an identity of its own, so clients
     of the old one get an error, and have to be started again.
 
     Example: `matchengine restore exchange.backup --id nodeD --address 127.0.0.1:50054 --data-dir data/nodeD`

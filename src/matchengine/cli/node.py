@@ -245,11 +245,9 @@ def node(
         logger.warning(text, {"address": metrics})
     if until_eof:
         stop_at_eof()
-    retention = Retention(journal_size * 2**20 or MAX_INT64, journal_days * _DAY_NS or MAX_INT64)
-    exchange = RecordedExchange(
-        secrets.randbits(63), feed_memory * 2**20, feed_batches, retention=retention if journal == "on" else None
-    )
-    machine = SessionMachine(exchange)
+    kept = Retention(journal_size * 2**20 or MAX_INT64, journal_days * _DAY_NS or MAX_INT64)
+    seed, retention = secrets.randbits(63), kept if journal == "on" else None
+    machine = SessionMachine(RecordedExchange(seed, feed_memory * 2**20, feed_batches, retention=retention))
     return run_process(node_config, machine, serve(exchange_services), reload=lambda: reload_settings(settings))
 
 
