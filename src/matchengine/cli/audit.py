@@ -23,7 +23,7 @@ from matchengine.replication.client.channel_pool import Channels, ClusterIdentit
 from matchengine.replication.client.cluster_check import learn_cluster
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.waiting import waiting
-from matchengine.tools.audit.run import Audit, Findings, Verdict, write_moment
+from matchengine.tools.audit.run import Audit, Findings, RangeVerdict, write_moment
 from matchengine.tools.audit.sources import Source, of_cluster, of_path
 from matchengine.util.printable import json_line, printable
 from matchengine.venue.client.arguments import time_ns
@@ -137,7 +137,7 @@ def _save(file: Path, done: Audit, source: Source) -> _Backup | None:
 def _lines(source: Source, findings: Findings) -> list[str]:
     lines = [f"the journal of {source.name} " + (f"ends at entry {source.end}" if source.end else "is empty")]
     for each in findings.ranges:
-        verdict = each.verdict if each.verdict is Verdict.CONFIRMED else f"not confirmed: {each.verdict}"
+        verdict = each.verdict if each.verdict is RangeVerdict.CONFIRMED else f"not confirmed: {each.verdict}"
         lines.append(f"entries {each.first} to {each.last}: {verdict}")
     lines.append(f"batches whose reports and book updates are equal: {findings.batches:,}")
     if findings.seeded_batches:

@@ -28,6 +28,7 @@ Fields = Mapping[str, Any]
 
 #: What a recorder does not know, or knows otherwise, of an order that it has taken from a snapshot below level 7.
 _SEEDED: Final = ("entry_time", "ord_type", "time_in_force", "flags", "cum_notional", "attributes")
+_NO_RECORD: Final[Fields] = {}
 _UPDATE_FIELDS: Final = ("action", "side", "reserved", "instrument", "order_id", "price", "quantity", "trade_id")
 _MARK_FIELDS: Final = ("instrument", "previous", "sequence", "index", "exchange_time")
 _NAMES: Final[Mapping[str, type[IntEnum]]] = {
@@ -93,7 +94,7 @@ def _differences(kept: Batch, executed: Batch) -> Iterator[tuple[int, str, str, 
 def _of_records(
     name: str, kept: Iterable[Fields], executed: Iterable[Fields], *, may_be_seeded: bool
 ) -> Iterator[tuple[int, str, str, object, object]]:
-    for number, (old, new) in enumerate(zip_longest(kept, executed, fillvalue={}), 1):
+    for number, (old, new) in enumerate(zip_longest(kept, executed, fillvalue=_NO_RECORD), 1):
         any_one = old or new
         about = ", ".join(f"{field} {any_one[field]}" for field in ("account", "order_id") if any_one.get(field))
         place = (any_one.get("command", -1) + 1, f"{name} {number} ({about})" if about else f"{name} {number}")

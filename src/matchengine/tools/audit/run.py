@@ -29,7 +29,7 @@ from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.journal.records import Batch, pack_marks
 
 
-class Verdict(StrEnum):
+class RangeVerdict(StrEnum):
     """What an audit says of a range of entries."""
 
     CONFIRMED = "confirmed"
@@ -45,7 +45,7 @@ class Range(msgspec.Struct):
 
     first: int
     last: int
-    verdict: Verdict
+    verdict: RangeVerdict
 
 
 class Findings(msgspec.Struct):
@@ -64,7 +64,7 @@ class Findings(msgspec.Struct):
     def is_whole(self) -> bool:
         """Whether something is confirmed, and so is all that is asked for within the retention."""
         verdicts = {each.verdict for each in self.ranges}
-        return verdicts - {Verdict.DROPPED, Verdict.SKIPPED} == {Verdict.CONFIRMED}
+        return verdicts - {RangeVerdict.DROPPED, RangeVerdict.SKIPPED} == {RangeVerdict.CONFIRMED}
 
 
 class Audit:
@@ -93,7 +93,7 @@ class Audit:
         source = self._source
         times = {each.entry: each.time for each in source.checkpoints}
         self._first = max((entry for entry, time in times.items() if time < self._since), default=source.dropped)
-        for until, verdict in ((source.dropped, Verdict.DROPPED), (self._first, Verdict.SKIPPED)):
+        for until, verdict in ((source.dropped, RangeVerdict.DROPPED), (self._first, RangeVerdict.SKIPPED)):
             if min(until, source.end) > self.index:
                 self._pass(min(until, source.end), verdict)
         stops = {*times, *(each.entry for each in source.hashes), source.end}
@@ -101,20 +101,16 @@ class Audit:
             is_late = times.get(stop, 0) >= self._until
             if not await self._reach(stop) or (self.exchange is None and is_late):
                 break
-            checkpoint = await self._restored(stop) if stop in times else None
-            if self.exchange is not None:
-                own = [] if checkpoint is None else [StateHash(stop, "a checkpoint", checkpoint.state_hash().hex())]
-                if not self._has_hashes(self.exchange, own):
-                    break
-            elif checkpoint is not None:
-                self.exchange = checkpoint
-                if not self._has_hashes(checkpoint, []):
-                    break
-            del checkpoint
+            if not await self._has_hashes(has_checkpoint=stop in times):
+                break
+        else:
+            # More may have happened between the end of an old journal and ``until``.
+            if not source.is_current:
+                self.exchange = None
         if self.findings.difference is not None:
             self.exchange = None
         if self.index < source.end:
-            verdict = Verdict.SKIPPED if self.findings.difference is None else Verdict.BEHIND_DIFFERENCE
+            verdict = RangeVerdict.SKIPPED if self.findings.difference is None else RangeVerdict.BEHIND_DIFFERENCE
             self.findings.ranges.append(Range(self.index + 1, source.end, verdict))
 
     async def _reach(self, stop: int) -> bool:
@@ -123,13 +119,13 @@ class Audit:
             async with aclosing(self._source.batches(self.index, stop)) as stream:
                 async for found in stream:
                     if found.complete_since:
-                        self._pass(found.until, Verdict.MISSING)
+                        self._pass(found.until, RangeVerdict.MISSING)
                         break
                     if not self._confirm(self.exchange, found.batches):
                         return False
-                    self._note(found.until, Verdict.CONFIRMED)
+                    self._note(found.until, RangeVerdict.CONFIRMED)
         if self.index < stop:
-            self._pass(stop, Verdict.NO_CHECKPOINT)
+            self._pass(stop, RangeVerdict.NO_CHECKPOINT)
         return True
 
     def _confirm(self, exchange: ExchangeStateMachine, batches: Sequence[Batch]) -> bool:
@@ -137,21 +133,28 @@ class Audit:
         for kept in batches:
             entry, number = kept.index, number + 1 if kept.index == entry else 1
             if kept.time >= self._until:
-                self._note(entry - 1, Verdict.CONFIRMED)
+                self._note(entry - 1, RangeVerdict.CONFIRMED)
                 return False
             executed = _executed(exchange, kept)
             self.findings.difference = first_difference(kept, executed, number)
             if self.findings.difference is not None:
-                self._note(entry - 1, Verdict.CONFIRMED)
+                self._note(entry - 1, RangeVerdict.CONFIRMED)
                 return False
             self.findings.batches += 1
             self.findings.seeded_batches += b"".join(kept.reports) != b"".join(executed.reports)
         return True
 
-    def _has_hashes(self, exchange: ExchangeStateMachine, more: list[StateHash]) -> bool:
-        """Whether the state has all hashes that are known for this entry."""
-        hashes = [*more, *(each for each in self._source.hashes if each.entry == self.index)]
-        own = exchange.state_hash().hex() if hashes else ""
+    async def _has_hashes(self, *, has_checkpoint: bool) -> bool:
+        """Whether the state has all hashes of this entry.  A checkpoint gives one, or else the state itself."""
+        hashes = [each for each in self._source.hashes if each.entry == self.index]
+        checkpoint = await self._restored(self.index) if has_checkpoint else None
+        if self.exchange is None:
+            self.exchange = checkpoint
+        elif checkpoint is not None:
+            hashes.insert(0, StateHash(self.index, "a checkpoint", checkpoint.state_hash().hex()))
+        if self.exchange is None or not hashes:
+            return True
+        own = self.exchange.state_hash().hex()
         for each in hashes:
             if each.value != own:
                 self.findings.difference = Difference(
@@ -171,12 +174,12 @@ class Audit:
             raise CorruptionError(f"{self._source.name}: the checkpoint of entry {index}: {error}") from error
         return exchange
 
-    def _pass(self, until: int, verdict: Verdict) -> None:
+    def _pass(self, until: int, verdict: RangeVerdict) -> None:
         """Go on behind entries that are not executed, so that the state is not known."""
         self.exchange = None
         self._note(until, verdict)
 
-    def _note(self, until: int, verdict: Verdict) -> None:
+    def _note(self, until: int, verdict: RangeVerdict) -> None:
         ranges = self.findings.ranges
         if until > self.index:
             if not ranges or ranges[-1].verdict is not verdict:

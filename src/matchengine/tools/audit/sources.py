@@ -59,6 +59,8 @@ class Source:
     hashes: Sequence[StateHash] = ()
     #: The ids of the cluster's nodes.
     members: Sequence[str] = ()
+    #: Whether nothing has happened behind ``end`` before now.
+    is_current: bool = False
 
 
 # --- a running cluster ---------------------------------------------------------------------
@@ -85,20 +87,22 @@ async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "
     chosen = min(kept, key=lambda address: kept[address].complete_after)
     stub, own = JournalStub(channels.get(chosen)), statuses[chosen]
     others = [each for each, status in statuses.items() if each != chosen and status.cluster_id == own.cluster_id]
-    # The chosen node comes last, so that it has executed what the others have.
     found = await asyncio.gather(*(_hash_of(admin, each) for each in others), return_exceptions=True)
     with _reading(own.id):
-        last = await _hash_of(admin, chosen)
+        hashes = [await _hash_of(admin, chosen), *(each for each in found if isinstance(each, StateHash))]
+        members = [server.id for server in (await admin.configuration(chosen)).servers]
         listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_ANSWER_S)
     return Source(
         f"node {own.id}",
         kept[chosen].dropped,
-        last.entry,
+        # A node that lags sends the rest when it has it.
+        max(each.entry for each in hashes),
         [Checkpoint(each.index, each.exchange_time, each.bytes) for each in listed.checkpoints],
         partial(_batches_of, stub, own.id),
         partial(_snapshot_of, stub, own.id),
-        [last, *(each for each in found if isinstance(each, StateHash))],
-        [server.id for server in (await admin.configuration(chosen)).servers],
+        hashes,
+        members,
+        is_current=True,
     )
 
 

@@ -1,0 +1,234 @@
+"""``matchengine audit`` on the journals of data directories: what it confirms, and what it finds."""
+
+import asyncio
+import random
+from datetime import UTC, datetime
+
+import pytest
+from exchange_tools import batch, instrument_batch, new
+from msgspec.structs import replace
+from random_batches import random_batch
+
+from command_line import run_here
+from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.types import Side
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.storage.backup_file import read_state
+from matchengine.replication.storage.files import OsFileSystem
+from matchengine.tools.audit.run import Audit
+from matchengine.tools.audit.sources import StateHash, of_journal
+from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
+from matchengine.venue.journal.journal import Journal
+
+SECOND, START = 10**9, 1_700_000_000
+LISTINGS = [instrument_batch(b"A"), instrument_batch(b"B")]
+#: Entry 3 rests, entry 4 takes a part of it, entry 5 rests, and entry 6 takes the rest of the first.
+ORDERS = [
+    batch(new(1, Side.SELL, 10, 100)),
+    batch(new(2, Side.BUY, 1, 90), new(3, Side.BUY, 4, 100, account=2)),
+    batch(new(4, Side.SELL, 7, 105)),
+    batch(new(5, Side.BUY, 6, 100, account=2)),
+]
+
+
+class History:
+    """What a node makes of commands, one in each entry and second.  It restores its state behind ``restores``."""
+
+    def __init__(self, commands, levels=lambda _index: NEWEST_LEVEL, restores=()):
+        exchange, self.snapshots, self.hashes = RecordedExchange(), {}, {}
+        for index, command in enumerate([*LISTINGS, *commands], 1):
+            exchange.apply([Entry(index, 1, data=command, appended_at=(START + index) * SECOND, level=levels(index))])
+            self.snapshots[index], self.hashes[index] = [*exchange.snapshot()], exchange.state_hash().hex()
+            if index in restores:
+                exchange.restore(self.snapshots[index])
+        self.batches = {each.index: each for table in exchange.journal.view.tables for each in table.batches()}
+        self.end = index
+
+    def change(self, index, **fields):
+        self.batches[index] = replace(self.batches[index], **fields)
+
+    def change_report(self, index, place, **fields):
+        reports = [*unpack_full_reports(b"".join(self.batches[index].reports))]
+        reports[place] = replace(reports[place], **fields)
+        self.change(index, reports=(b"".join(each.pack() for each in reports),))
+
+    def write(self, directory, ranges=None, checkpoints=()):
+        """A journal with a segment for each range of entries (after, until)."""
+        journal = Journal.open(OsFileSystem(), directory / "journal")
+        for after, until in ranges or [(0, self.end)]:
+            journal.stand_at(after, (START + after) * SECOND if after else 0)
+            for index in range(after + 1, until + 1):
+                if index in self.batches:
+                    journal.append(self.batches[index])
+            journal.reach(until)
+            journal.seal()
+            journal.write()
+        for index in checkpoints:
+            journal.add_checkpoint(index, (START + index) * SECOND, self.snapshots[index])
+        return journal
+
+
+def random_commands(seed, count):
+    chance = random.Random(seed)
+    return [random_batch(chance, 12) for _ in range(count)]
+
+
+def audited(directory, *options):
+    done = run_here("audit", directory, "--json", *options)
+    return done.code, [tuple(each.values()) for each in done.last["ranges"]], done.last
+
+
+def at(index):
+    return datetime.fromtimestamp(START + index, UTC).isoformat()
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_it_confirms_a_journal_through_all_levels_and_restores(tmp_path, seed):
+    history = History(random_commands(seed, 118), lambda index: min(index // 14, NEWEST_LEVEL), range(5, 120, 9))
+    journal = history.write(tmp_path, [(0, 60), (60, 120)], checkpoints=[60, 110])
+    code, ranges, found = audited(tmp_path)
+    assert (code, ranges, found["batches"]) == (0, [(1, 120, "confirmed")], 120)
+    assert found["seeded_batches"] > 0
+    assert [(each["entry"], each["value"]) for each in found["hashes"]] == [(n, history.hashes[n]) for n in (60, 110)]
+    # From a snapshot below level 7, the audit itself knows less than the node did.
+    journal.drop(60, (START + 60) * SECOND)
+    assert audited(tmp_path)[:2] == (0, [(1, 60, "no longer kept"), (61, 120, "confirmed")])
+
+
+def test_it_names_a_changed_report(tmp_path):
+    history = History(ORDERS)
+    history.change_report(4, -1, last_px=101)
+    history.write(tmp_path)
+    done = run_here("audit", tmp_path)
+    assert done.code == 1
+    assert "entries 1 to 3: confirmed\nentries 4 to 6: not confirmed: from the difference on\n" in done.out
+    assert done.out.endswith(
+        "first difference: entry 4, batch 1, command 2: report 4 (account 1, order_id 1): "
+        "last_px is 101; executed again, it is 100\n"
+    )
+
+
+def other_update(history):
+    *fields, price, quantity, trade_id = BOOK_UPDATE.unpack(*history.batches[5].updates)
+    history.change(5, updates=(BOOK_UPDATE.pack(*fields, price + 1, quantity, trade_id),))
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        (lambda h: h.change(5, command=batch(new(4, Side.SELL, 8, 105))), (5, "leaves_qty", "7", "8")),
+        (lambda h: h.change(5, command=batch(new(4, Side.BUY, 7, 105))), (5, "side", "SELL", "BUY")),
+        (lambda h: h.change(5, command=batch()), (5, "the record", "there", "missing")),
+        (lambda h: h.batches.pop(5), (6, "order_id", "5", "4")),
+        (lambda h: h.change(5, level=6), (5, "level", "6", "7")),
+        (lambda h: h.change(5, appended_at=0), (5, "exchange_time", f"{START + 5}{0:09}", f"{START + 4}{0:09}")),
+        (lambda h: h.change_report(6, -1, entry_time=0), (6, "entry_time", "0", f"{START + 3}{0:09}")),
+        (other_update, (5, "price", "106", "105")),
+    ],
+)
+def test_it_finds_changed_commands_and_records_and_a_lost_batch(tmp_path, change, expected):
+    history = History(ORDERS)
+    change(history)
+    history.write(tmp_path)
+    code, ranges, found = audited(tmp_path)
+    assert (code, ranges[0]) == (1, (1, expected[0] - 1, "confirmed"))
+    assert tuple(found["difference"][key] for key in ("entry", "field", "kept", "executed")) == expected
+
+
+@pytest.mark.parametrize(("restores", "field"), [((), "cum_notional"), ((4,), "last_qty")])
+def test_below_level_7_it_spares_only_what_a_node_may_not_know(tmp_path, restores, field):
+    history = History(ORDERS, lambda _index: 6, restores)
+    history.change_report(6, -1, **{field: 5})
+    history.write(tmp_path)
+    assert audited(tmp_path)[2]["difference"]["field"] == field
+
+
+def test_the_hash_shows_a_lost_last_batch_and_a_node_with_another_state(tmp_path):
+    history = History(ORDERS)
+
+    def difference(name, *hashes):
+        audit = Audit(of_journal("a", history.write(tmp_path / name), hashes))
+        asyncio.run(audit.run())
+        return audit.findings.difference and str(audit.findings.difference)
+
+    right, wrong = StateHash(6, "node a", history.hashes[6]), StateHash(5, "node b", history.hashes[4])
+    assert difference("right", right) is None
+    assert difference("wrong", right, wrong) == (
+        f"entry 5: node b: the state hash is {history.hashes[4]}; executed again, it is {history.hashes[5]}"
+    )
+    del history.batches[6]
+    assert difference("lost", right).startswith("entry 6: node a: the state hash is ")
+
+
+def test_it_finds_a_checkpoint_of_another_state(tmp_path):
+    history = History(ORDERS)
+    history.snapshots[4] = history.snapshots[3]
+    history.write(tmp_path, checkpoints=[4])
+    code, _, found = audited(tmp_path)
+    assert (code, found["difference"]["record"], found["difference"]["entry"]) == (1, "a checkpoint", 4)
+
+
+def test_behind_a_gap_it_goes_on_at_the_next_checkpoint(tmp_path):
+    History(random_commands(1, 38)).write(tmp_path, [(0, 10), (20, 30), (30, 40)], checkpoints=[30])
+    assert audited(tmp_path)[:2] == (
+        4,
+        [
+            (1, 10, "confirmed"),
+            (11, 20, "missing in this journal"),
+            (21, 30, "no checkpoint to begin from"),
+            (31, 40, "confirmed"),
+        ],
+    )
+    assert audited(tmp_path, "--from", at(35))[:2] == (0, [(1, 30, "not asked for"), (31, 40, "confirmed")])
+    for index in (15, 25, 45):
+        done = run_here("audit", tmp_path, "--until", at(index), "--backup", tmp_path / "x")
+        assert (done.code, "its state is not known" in done.err, (tmp_path / "x").exists()) == (1, True, False)
+
+
+def test_a_damaged_segment_is_a_gap_and_stays_where_it_is(tmp_path):
+    History(ORDERS).write(tmp_path, [(0, 3), (3, 6)])
+    files = sorted((tmp_path / "journal").iterdir())
+    files[0].write_bytes(b"x" + files[0].read_bytes()[1:])
+    done = run_here("audit", tmp_path)
+    assert (done.code, str(files[0]) in done.err) == (4, True)
+    assert "entries 1 to 3: not confirmed: missing in this journal" in done.out
+    assert sorted((tmp_path / "journal").iterdir()) == files
+
+
+@pytest.mark.parametrize("level", [0, 6, NEWEST_LEVEL])
+def test_the_backup_has_the_state_before_the_time(tmp_path, level):
+    history, file = History(ORDERS, lambda _index: level), tmp_path / "x.backup"
+    history.write(tmp_path)
+    code, ranges, found = audited(tmp_path, "--until", at(5), "--backup", file)
+    assert (code, ranges) == (0, [(1, 4, "confirmed"), (5, 6, "not asked for")])
+    assert (found["backup"]["entry"], found["backup"]["open_orders"], found["backup"]["next_end"]) == (4, 2, 0)
+    machine = SessionMachine(ExchangeStateMachine(is_recorded=True))
+    machine.restore(read_state(file))
+    assert (machine.levels.machine, [*machine.inner.snapshot()]) == (level, history.snapshots[4])
+
+
+def test_a_newer_level_is_no_difference(tmp_path):
+    history = History(ORDERS)
+    history.change(6, level=NEWEST_LEVEL + 1)
+    history.write(tmp_path)
+    done = run_here("audit", tmp_path)
+    assert (done.code, "audit with the version of the nodes" in done.err) == (3, True)
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ("", "it has no journal/"),
+        ("--node a", "--node a is for a running cluster"),
+        ("--backup x", "--backup x needs --until"),
+        ("--until 2999-01-01", "is in the future"),
+        ("--until 2020-01-01 --from 2020-01-02", "is not after --from"),
+        ("--until 2020-01-01 --backup .", "is not a new file"),
+    ],
+)
+def test_bad_input_is_refused(tmp_path, options, said):
+    done = run_here("audit", tmp_path, *options.split())
+    assert (done.code, said in done.err) == (2, True)
