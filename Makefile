@@ -192,7 +192,7 @@ notebook: $(COMPILED) notebook-packages ## Run docs/notebook.ipynb again, and ke
 screenshot: $(COMPILED) web-clients ## Take the picture of the page in the README; needs Chromium
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
-bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance.md, in six minutes at most; PARTS="batches fix" prints some
+bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance.md, in about seven minutes; PARTS="batches fix" prints some
 	$(BIN)/python -m benchmarks $(PARTS)
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS

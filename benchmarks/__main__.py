@@ -14,7 +14,7 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, gateways, go_nodes, recovery, single_orders
+from benchmarks import batches, gateways, go_nodes, journal, recovery, single_orders
 from benchmarks.cluster import ROOT, Plan
 from benchmarks.flow import generated_flow, recorded_flow
 from benchmarks.pages import Samples, headlines, rewrite, table
@@ -24,6 +24,8 @@ from matchengine.cli.loop import run
 PARTS = {
     "batches": batches.cluster,
     "subscribers": batches.subscribers,
+    "drop_copy": batches.drop_copy,
+    "journal": journal.large_journal,
     "engine": batches.engine,
     "single": single_orders.clients,
     "fix": gateways.fix,
@@ -32,7 +34,9 @@ PARTS = {
     "book": recovery.large_book,
     "go": go_nodes.word_trackers,
 }
-LIMIT_S = 345
+#: These take too long for every round.
+_ONCE = ("drop_copy", "journal")
+LIMIT_S = 450
 #: A round begins only if it would end within the limit even if it took so many times as long as the last one.
 _MARGIN = 1.25
 
@@ -41,12 +45,17 @@ async def measure(plan: Plan, parts: list[str], rounds: int) -> tuple[dict[str, 
     """The samples of each part, and the number of rounds.  Parts take turns, because a machine's speed drifts."""
     samples: dict[str, Samples] = {part: {} for part in parts}
     began = time.monotonic()
-    for number in range(1, rounds + 1):
-        round_began = time.monotonic()
-        for part in parts:
+
+    async def take(some: list[str], number: int) -> None:
+        for part in some:
             async for row, figures in PARTS[part](plan):
                 samples[part].setdefault(row, []).append(figures)
                 print(f"{time.monotonic() - began:4.0f} s  round {number}  {part}: {row}", file=sys.stderr)
+
+    await take([part for part in parts if part in _ONCE], 1)
+    for number in range(1, rounds + 1):
+        round_began = time.monotonic()
+        await take([part for part in parts if part not in _ONCE], number)
         now = time.monotonic()
         if now + _MARGIN * (now - round_began) > began + LIMIT_S:
             break
@@ -73,7 +82,7 @@ def main(arguments: list[str]) -> None:
     if unknown := [part for part in options.parts if part not in PARTS]:
         parser.error(f"PART: {unknown[0]!r} is not one of {', '.join(PARTS)}")
     if options.quick:
-        plan = Plan(generated_flow(10_000), seconds=0.2, kills=1, resting_orders=10_000)
+        plan = Plan(generated_flow(10_000), seconds=0.2, kills=1, resting_orders=10_000, kept_reports=200_000)
     else:
         data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
         plan = Plan(recorded_flow(data) or generated_flow(1_000_000))

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 from itertools import cycle, islice
 from subprocess import PIPE, Popen
+from unittest.mock import patch
 
 from benchmarks.cluster import ROOT, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
 from benchmarks.flow import (
@@ -22,31 +25,46 @@ from benchmarks.flow import (
     venue_settings,
 )
 from benchmarks.pages import Figures
-from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
 from matchengine.venue.client.exchange import ExchangeClient
+
+_ONE_ACCOUNT, _VENUE = "one account", "a venue"
 
 
 async def cluster(plan: Plan) -> Rows:
-    """Each row on new nodes."""
-    yield "one account", await _one_account(plan)
-    yield "a venue", await _venue(plan)
-    yield "one account, with TLS", await _one_account(plan, tls=True)
-    figures = await _one_account(plan, backend=ClusterEngine.HASHICORP) if has_go_programs() else {}
+    """Each figure on new nodes."""
+    for name in (_ONE_ACCOUNT, _VENUE):
+        rate = await _throughput(plan, name)
+        with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
+            without = await _throughput(plan, name)
+        yield name, {"messages/s": rate, "with `--journal off`": without, "% of that": 100 * rate / without}
+    yield "one account, with TLS", {"messages/s": await _throughput(plan, _ONE_ACCOUNT, tls=True)}
+    figures = {}
+    if has_go_programs():
+        figures = {"messages/s": await _throughput(plan, _ONE_ACCOUNT, backend=ClusterEngine.HASHICORP)}
     yield "one account, HashiCorp backend", figures
 
 
-async def _one_account(plan: Plan, **options) -> Figures:
-    async with running_cluster(**options) as (_, client):
-        rate, _ = await _full_load(plan, client, plan.flow.of_one_account)
-    return {"messages/s": rate}
+def _flow(plan: Plan, name: str) -> tuple[list[bytes], list[bytes]]:
+    """The settings for an engine alone, and the batches."""
+    return (venue_settings(), plan.flow.of_a_venue) if name == _VENUE else ([], plan.flow.of_one_account)
 
 
-async def _venue(plan: Plan) -> Figures:
-    async with running_cluster() as (nodes, client):
-        await client.set_rules(SYMBOL, positions=True, maker_fee=MAKER_FEE, taker_fee=TAKER_FEE)
-        await set_up(nodes, _set_limits, range(1, ACCOUNTS + 1))
-        rate, _ = await _full_load(plan, client, plan.flow.of_a_venue)
-    return {"messages/s": rate}
+@asynccontextmanager
+async def _prepared(name: str, **options) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
+    async with running_cluster(**options) as (nodes, client):
+        if name == _VENUE:
+            await client.set_rules(SYMBOL, positions=True, maker_fee=MAKER_FEE, taker_fee=TAKER_FEE)
+            await set_up(nodes, _set_limits, range(1, ACCOUNTS + 1))
+        yield nodes, client
+
+
+async def _throughput(plan: Plan, name: str, **options) -> float:
+    _, batches = _flow(plan, name)
+    async with _prepared(name, **options) as (_, client):
+        rate, _ = await _full_load(plan, client, batches)
+    return rate
 
 
 async def _set_limits(client: ExchangeClient, account: int) -> None:
@@ -72,31 +90,65 @@ async def _full_load(plan: Plan, client: ExchangeClient, batches: list[bytes]) -
 
 
 async def subscribers(plan: Plan) -> Rows:
-    """The throughput beside benchmarks/subscriber.py, and the share of each feed that it has received."""
-    batches = plan.flow.of_one_account
-    async with running_cluster() as (nodes, client):
-        command = (sys.executable, "-m", "benchmarks.subscriber", *nodes.addresses)
-        # uvloop's own subprocesses fork, which gRPC's threads do not allow.
-        with await asyncio.to_thread(Popen, command, cwd=ROOT, stdin=PIPE, stdout=PIPE) as subscriber:
-            await asyncio.to_thread(subscriber.stdout.readline)
-            rate, sent = await _full_load(plan, client, batches)
-            await asyncio.sleep(plan.warm_up_s)
-            printed, _ = subscriber.communicate()
-    received, published = json.loads(printed), engine_after(islice(cycle(batches), sent))
+    """The throughput beside benchmarks/subscriber.py, how much of each feed it receives, and how late."""
+    rate, sent, at_end, in_all, behind_s = await _followed(plan, _ONE_ACCOUNT, "feeds")
+    published = engine_after(sent)
+    reports = 3 * published.account_sequence(1)
     yield (
-        "one account",
+        _ONE_ACCOUNT,
         {
             "messages/s": rate,
-            "% of trades received": 100 * received["trades"] / 3 / published.totals()[2],
-            "% of reports received": 100 * received["reports"] / 3 / published.account_sequence(1),
+            "% of trades": 100 * in_all["trades"] / 3 / published.totals()[2],
+            "% of reports": 100 * in_all["reports"] / reports,
+            "% of reports when the load ends": 100 * at_end["reports"] / reports,
+            "s until the rest": behind_s,
         },
     )
 
 
+async def drop_copy(plan: Plan) -> Rows:
+    """The same for one stream of the reports of all accounts."""
+    for name in (_ONE_ACCOUNT, _VENUE):
+        rate, sent, at_end, in_all, behind_s = await _followed(plan, name, "drop-copy")
+        matching = engine_after(_flow(plan, name)[0])
+        reports = sum((len(matching.execute(batch, 0)) - ANSWER_HEADER_BYTES) // REPORT_BYTES for batch in sent)
+        yield (
+            name,
+            {
+                "messages/s": rate,
+                "% of reports": 100 * in_all["reports"] / reports,
+                "% when the load ends": 100 * at_end["reports"] / reports,
+                "s until the rest": behind_s,
+            },
+        )
+
+
+async def _followed(plan: Plan, name: str, what: str) -> tuple[float, list[bytes], Figures, Figures, float]:
+    """The throughput, the batches, a subscriber's counts behind the load and in the end, and the seconds between."""
+    _, batches = _flow(plan, name)
+    async with _prepared(name) as (nodes, client):
+        command = (sys.executable, "-m", "benchmarks.subscriber", what, *nodes.addresses)
+        # uvloop's own subprocesses fork, which gRPC's threads do not allow.
+        with await asyncio.to_thread(Popen, command, cwd=ROOT, stdin=PIPE, stdout=PIPE, bufsize=0) as subscriber:
+
+            async def received() -> Figures:
+                subscriber.stdin.write(b"\n")
+                return json.loads(await asyncio.to_thread(subscriber.stdout.readline))
+
+            await received()
+            rate, sent = await _full_load(plan, client, batches)
+            ended = time.monotonic()
+            at_end = latest = await received()
+            while time.monotonic() < max(ended, latest["at"]) + plan.seconds / 2:
+                await asyncio.sleep(plan.warm_up_s)
+                latest = await received()
+    return rate, [*islice(cycle(batches), sent)], at_end, latest, max(latest["at"] - ended, 0)
+
+
 async def engine(plan: Plan) -> Rows:
     """One pass of the flow, in CPU time of this thread."""
-    flows = {"one account": ([], plan.flow.of_one_account), "a venue": (venue_settings(), plan.flow.of_a_venue)}
-    for name, (settings, batches) in flows.items():
+    for name in (_ONE_ACCOUNT, _VENUE):
+        settings, batches = _flow(plan, name)
         matching = engine_after(settings)
         began = time.thread_time()
         for batch in batches:

@@ -19,6 +19,7 @@ from matchengine.exchange.types import Limit, Rule
 from matchengine.tools.replay.flash import load_flash
 
 SYMBOL = "BENCH"
+LISTING = codec.pack_definition(codec.Definition(SYMBOL.encode(), 0, 0, 1, 1))
 BATCH = 1_000
 ACCOUNTS = 1_000
 INSTRUMENTS = 1_000
@@ -114,8 +115,7 @@ def large_book(orders: int) -> list[bytes]:
 def engine_after(batches: Iterable[bytes]) -> MatchingEngine:
     """A new engine with the instrument, which has executed these batches."""
     engine = MatchingEngine()
-    engine.execute(codec.pack_definition(codec.Definition(SYMBOL.encode(), 0, 0, 1, 1)), 0)
-    for batch in batches:
+    for batch in chain([LISTING], batches):
         engine.execute(batch, 0)
     return engine
 

@@ -34,7 +34,7 @@ def table(samples: Samples) -> str:
     lines = [["", *columns], ["---"] * (1 + len(columns))]
     for name, row in samples.items():
         if row[0]:
-            cells = [rounded(median(figures[column] for figures in row)) for column in columns]
+            cells = [rounded(median(figures[each] for figures in row)) if each in row[0] else "" for each in columns]
             first = [figures[columns[0]] for figures in row]
             cells[0] += f" ({rounded(min(first))} to {rounded(max(first))})" if len(row) > 1 else ""
         else:

@@ -25,10 +25,11 @@ def test_a_venue_makes_the_trades_of_one_account_and_books_them():
 
 def test_a_table_has_medians_and_says_what_was_not_run():
     rounds = [{"orders/s": 1_234_567, "ms": 2.04}, {"orders/s": 999, "ms": 0.5}, {"orders/s": 45_678, "ms": 31.0}]
-    assert pages.table({"ours": rounds, "theirs": [{}]}).splitlines() == [
+    assert pages.table({"ours": rounds, "some": [{"orders/s": 5}], "theirs": [{}]}).splitlines() == [
         "|  | orders/s | ms |",
         "| --- | --- | --- |",
         "| ours | 45,700 (999 to 1,230,000) | 2.0 |",
+        "| some | 5.0 |  |",
         "| theirs | not run: needs Go |  |",
     ]
 
@@ -58,8 +59,8 @@ def test_the_page_has_a_place_for_each_part_and_the_readme_has_its_figures():
 @pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_the_parts_run():
-    """But for two, which take long to set up."""
-    parts = [part for part in bench.PARTS if part not in ("book", "go")]
+    """But for three, which take long to set up."""
+    parts = [part for part in bench.PARTS if part not in ("book", "go", "drop_copy")]
     command = [sys.executable, "-m", "benchmarks", "--quick", *parts]
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts

@@ -1,0 +1,100 @@
+"""A node with a large journal: its start, its memory, and the time of queries."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Awaitable
+from itertools import chain, cycle
+from pathlib import Path
+from statistics import median
+
+from benchmarks.cluster import Plan, Rows
+from benchmarks.flow import LISTING
+from benchmarks.pages import Figures
+from matchengine.cluster.directories import work_directory
+from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import NodeProcess
+from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.replication.backends.native.founding import restore_backup
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions import SessionMachine
+from matchengine.tools.audit.run import write_moment
+from matchengine.v1.journal_pb2 import ReportPage
+from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
+from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal_keeper import DIRECTORY
+
+_QUERIES = 25
+_PAGE_ROWS = 100
+
+
+async def large_journal(plan: Plan) -> Rows:
+    """One node, with a tenth of the reports and with all."""
+    for reports in (plan.kept_reports // 10, plan.kept_reports):
+        with work_directory(None) as directory:
+            cluster = LocalCluster(1, directory, profile="fast")
+            (node,) = cluster.nodes
+            began_ns = time.time_ns()
+            orders = _prepare(node, directory, plan.flow.of_a_venue, reports)
+            times = range(began_ns, (began_ns + time.time_ns()) // 2)
+            try:
+                began = time.perf_counter()
+                await cluster.start()
+                await cluster.caught_up(node)
+                start_s = time.perf_counter() - began
+                async with ExchangeReader(node.address) as reader:
+                    (kept,) = (await reader.journal_status()).values()
+                    queries = await _queries(reader, orders, times)
+                memory = (await cluster.admin.status(node.address)).resident_bytes
+            finally:
+                await cluster.stop()
+        figures = {"MiB on disk": kept.bytes / 2**20, "start, s": start_s, "MiB of memory": memory / 2**20}
+        yield f"{reports:,} reports", figures | queries
+
+
+def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: int) -> int:
+    """Write the node's directory as if it had executed the batches again and again; returns the number of orders.
+
+    Without a log and a network, this takes a fraction of the time.
+    """
+    exchange = RecordedExchange(retention=Retention())
+    keeper = exchange.keeper
+    keeper.open(str(directory), node.id, str)
+    for index, batch in enumerate(chain([LISTING], cycle(batches)), 1):
+        exchange.apply([Entry(index, 1, data=batch, appended_at=time.time_ns(), level=NEWEST_LEVEL)])
+        if write := keeper.passed(index):
+            write()
+        if exchange.engine.book_sequence(1) >= reports:
+            break
+    keeper.seal(index, index)()
+    backup, data = directory / "backup", directory / node.id
+    write_moment(backup, exchange, index)
+    machine = SessionMachine(ExchangeStateMachine(is_recorded=True))
+    config = NodeConfig(node.id, node.address, data)
+    restore_backup(backup, config, machine, lambda _: (directory / DIRECTORY).rename(data / DIRECTORY))
+    return exchange.engine.totals()[1]
+
+
+async def _queries(reader: ExchangeReader, orders: int, times: range) -> Figures:
+    """The median of each kind of query; executions begin at one of ``times``."""
+    chance = random.Random(1)
+    samples: dict[str, list[float]] = {}
+
+    async def timed(name: str, min_rows: int, query: Awaitable[ReportPage]) -> None:
+        began = time.perf_counter()
+        page = await query
+        samples.setdefault(f"{name}, ms", []).append(1000 * (time.perf_counter() - began))
+        if len(page.reports) < min_rows:
+            raise RuntimeError(f"{name}: the answer has {len(page.reports)} rows")
+
+    for _ in range(_QUERIES):
+        (order,) = (await reader.past_orders(all_accounts=True, order_id=chance.randint(1, orders))).reports
+        reader.account = order.account
+        await timed("order by id", 1, reader.past_orders(order_id=order.order_id))
+        await timed("by client id", 1, reader.past_orders(cl_ord_id=order.cl_ord_id))
+        await timed("unknown client id", 0, reader.past_orders(cl_ord_id=2**40 + order.order_id))
+        await timed("executions", 0, reader.past_reports(executions=True, since=chance.choice(times), limit=_PAGE_ROWS))
+    return {name: median(each) for name, each in samples.items()}
