@@ -24,11 +24,11 @@ from matchengine.exchange.types import (
 )
 from matchengine.venue.journal.records import MARK, Batch
 
-Fields = Mapping[str, Any]
+RecordFields = Mapping[str, Any]
 
 #: What a recorder does not know, or knows otherwise, of an order that it has taken from a snapshot below level 7.
 _SEEDED: Final = ("entry_time", "ord_type", "time_in_force", "flags", "cum_notional", "attributes")
-_NO_RECORD: Final[Fields] = {}
+_NO_RECORD: Final[RecordFields] = {}
 _UPDATE_FIELDS: Final = ("action", "side", "reserved", "instrument", "order_id", "price", "quantity", "trade_id")
 _MARK_FIELDS: Final = ("instrument", "previous", "sequence", "index", "exchange_time")
 _NAMES: Final[Mapping[str, type[IntEnum]]] = {
@@ -92,7 +92,7 @@ def _differences(kept: Batch, executed: Batch) -> Iterator[tuple[int, str, str, 
 
 
 def _of_records(
-    name: str, kept: Iterable[Fields], executed: Iterable[Fields], *, may_be_seeded: bool
+    name: str, kept: Iterable[RecordFields], executed: Iterable[RecordFields], *, may_be_seeded: bool
 ) -> Iterator[tuple[int, str, str, object, object]]:
     for number, (old, new) in enumerate(zip_longest(kept, executed, fillvalue=_NO_RECORD), 1):
         any_one = old or new
@@ -107,19 +107,19 @@ def _of_records(
                 yield *place, field, old[field], new[field]
 
 
-def _reports(records: bytes) -> Iterator[Fields]:
+def _reports(records: bytes) -> Iterator[RecordFields]:
     return map(asdict, unpack_full_reports(records))
 
 
-def _updates(records: bytes) -> Iterator[Fields]:
+def _updates(records: bytes) -> Iterator[RecordFields]:
     return _named(_UPDATE_FIELDS, BOOK_UPDATE.iter_unpack(records))
 
 
-def _marks(records: bytes) -> Iterator[Fields]:
+def _marks(records: bytes) -> Iterator[RecordFields]:
     return _named(_MARK_FIELDS, MARK.iter_unpack(records))
 
 
-def _named(fields: Sequence[str], records: Iterable[tuple[int, ...]]) -> Iterator[Fields]:
+def _named(fields: Sequence[str], records: Iterable[tuple[int, ...]]) -> Iterator[RecordFields]:
     return (dict(zip(fields, record, strict=True)) for record in records)
 
 
