@@ -2,18 +2,21 @@
 
 import asyncio
 import json
+import shutil
+from contextlib import aclosing
 
 import pytest
 from fleet import Fleet
 from tests.integration.conftest import SOURCES, run_process
 
 from command_line import run_here
+from matchengine import GapError, NoLeaderError
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.v1.journal_pb2 import JournalStatusRequest, TradeQuery
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 
@@ -73,6 +76,50 @@ def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, requ
             for node in cluster.nodes:
                 assert await trades_at(cluster, node) == ([1, 2, 3, 4, 5, 6], 0), node.last_words()
             assert "the journal is complete" in new.log.read_text()
+        finally:
+            await cluster.stop()
+
+    asyncio.run(scenario())
+
+
+async def first_trades(addresses, timeout_s):
+    """The id of the first trade or else the error, by the feed and by a query."""
+    async with (
+        ExchangeReader(addresses, timeout_s=timeout_s) as reader,
+        aclosing(reader.trades("ACME", after=0)) as feed,
+    ):
+
+        async def by_query():
+            return (await reader.past_trades("ACME", first_trade_id=1)).trades[0]
+
+        found = await asyncio.gather(anext(feed), by_query(), return_exceptions=True)
+    return [type(each) if isinstance(each, Exception) else each.trade_id for each in found]
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_nothing_is_called_lost_while_a_member_that_is_away_may_have_it(tmp_path, is_lost):
+    async def scenario():
+        cluster = LocalCluster(3, tmp_path, ClusterEngine.MATCHENGINE, "fast")
+        try:
+            await cluster.start()
+            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+                await client.add_instrument("ACME", "0.01", "1")
+                await trade(client, 1)
+            for node in cluster.nodes:
+                await cluster.caught_up(node)
+                await cluster.admin.snapshot(node.address)
+            away, *others = cluster.nodes
+            for node in cluster.nodes:
+                node.kill()
+                if is_lost or node is not away:
+                    shutil.rmtree(tmp_path / node.id / "journal")
+            for node in others:
+                node.start()
+            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+                await trade(client, 2)
+            assert await first_trades(cluster.addresses, 1) == [NoLeaderError] * 2
+            away.start()
+            assert await first_trades(others[0].address, 120) == [GapError if is_lost else 1] * 2
         finally:
             await cluster.stop()
 

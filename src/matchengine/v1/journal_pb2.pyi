@@ -208,7 +208,7 @@ class IndexRange(_message.Message):
     def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
 
 class JournalStatus(_message.Message):
-    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes", "dropped", "is_on_disk", "max_bytes", "max_age", "free_bytes")
+    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes", "dropped", "is_on_disk", "max_bytes", "max_age", "free_bytes", "is_repairing")
     COMPLETE_AFTER_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
@@ -220,6 +220,7 @@ class JournalStatus(_message.Message):
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_AGE_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_REPAIRING_FIELD_NUMBER: _ClassVar[int]
     complete_after: int
     complete_since: int
     missing: _containers.RepeatedCompositeFieldContainer[IndexRange]
@@ -231,7 +232,8 @@ class JournalStatus(_message.Message):
     max_bytes: int
     max_age: int
     free_bytes: int
-    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ..., dropped: _Optional[int] = ..., is_on_disk: _Optional[bool] = ..., max_bytes: _Optional[int] = ..., max_age: _Optional[int] = ..., free_bytes: _Optional[int] = ...) -> None: ...
+    is_repairing: bool
+    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ..., dropped: _Optional[int] = ..., is_on_disk: _Optional[bool] = ..., max_bytes: _Optional[int] = ..., max_age: _Optional[int] = ..., free_bytes: _Optional[int] = ..., is_repairing: _Optional[bool] = ...) -> None: ...
 
 class CheckpointsRequest(_message.Message):
     __slots__ = ()

@@ -7,7 +7,7 @@ directory that tells another history than the state stops the node, and stays as
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from threading import Lock
@@ -29,6 +29,7 @@ from matchengine.replication.storage.files import (
     replace_file,
 )
 from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.records import Gap
 from matchengine.venue.journal.retention import Retention
 
 logger = logging.getLogger(__name__)
@@ -84,6 +85,8 @@ class JournalKeeper(Keeper):
         #: None while the journal is in memory only.
         self.directory: Path | None = None
         self.owner = Owner("")
+        #: The missing ranges when all other members were last asked for them in vain.
+        self.lost: Sequence[Gap] = ()
         self._engine = engine
         self._memory_bytes = memory_bytes
         self._fs = fs or OsFileSystem()

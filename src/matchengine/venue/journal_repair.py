@@ -23,6 +23,8 @@ from matchengine.venue.journal.records import Batch
 
 #: The window of flow control for channels that copy.
 UNREAD_BYTES: Final = 4 * 2**20
+#: Why a node of an earlier release cannot be read.
+NO_JOURNAL: Final = "it has no journal; upgrade it"
 #: How long a node may take for each response.
 _RESPONSE_S: Final = 30.0
 #: What a batch takes beside its records.
@@ -51,7 +53,7 @@ class JournalRepair:
                     await self._copy(stub, gap.after, min(gap.until, statuses[-1].index))
             except grpc.aio.AioRpcError as error:
                 is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
-                failures[name] = "it has no journal; upgrade it" if is_older else failure_text("it", error)
+                failures[name] = NO_JOURNAL if is_older else failure_text("it", error)
             except TimeoutError:
                 failures[name] = f"it has sent nothing for {_RESPONSE_S:.0f} s"
         view = self._journal.view

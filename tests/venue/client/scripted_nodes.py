@@ -5,6 +5,7 @@ from contextlib import ExitStack, contextmanager
 
 import grpc
 
+from matchengine.v1.journal_pb2 import JournalStatus
 from matchengine.v1.journal_pb2_grpc import JournalServicer, add_JournalServicer_to_server
 
 #: 2026-12-22T14:03:00Z
@@ -19,7 +20,7 @@ class Node(JournalServicer):
 
     def __init__(self, pages=None, streams=None, status=None):
         self.asked = []
-        self._pages, self._streams, self._status = pages, streams, status
+        self._pages, self._streams, self._status = pages, streams, status or JournalStatus()
 
     def _page(self, query, _context):
         self.asked.append(query)

@@ -23,6 +23,7 @@ from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
+from matchengine.venue.client.reads_in_turn import journal_status, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
@@ -62,7 +63,8 @@ class FeedNodes:
 
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
         A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
-        at the one that keeps most.  ``is_journal`` opens it on the Journal service, at the nodes that have one.
+        at the one that keeps most, once that repairs no more.
+        ``is_journal`` opens it on the Journal service, at the nodes that have one.
         RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
         WrongClusterError if the nodes are not of the client's cluster.
         """
@@ -93,11 +95,15 @@ class FeedNodes:
                         if (start := _behind_gap(response)) is not None:
                             if gap is None or gap.behind != after():
                                 gap = _Gap(after())
+                                failures.clear()  # those nodes may have come back long ago
                             gap.starts[address] = start
                             if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
                                 break
                             if (best := gap.best(address)) != address:
                                 turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
+                                break
+                            if await self._may_fill(address, response, silent_since):
+                                gap = None
                                 break
                         yield response
                         silent_since = loop.time()
@@ -114,6 +120,15 @@ class FeedNodes:
                 finally:
                     call.cancel()
                 await pause()
+
+    async def _may_fill(self, address: str, response: Any, silent_since: float) -> bool:
+        """Whether a node may still copy what its response lacks, or has just done so; NoLeaderError after too long."""
+        if not (complete_since := getattr(response, "complete_since", 0)):
+            return False
+        status = await journal_status(JournalStub(self._channels.get(address)))
+        if status.is_repairing and asyncio.get_running_loop().time() - silent_since > self._timeout_s:
+            raise still_repairing(self._timeout_s)
+        return status.is_repairing or (status.is_on_disk and status.complete_since < complete_since)
 
     async def _require_temporary(self, address: str, error: Exception, without_journal: set[str] | None) -> None:
         """Return if another node may serve the stream.  For one of the journal, note the nodes that have none."""

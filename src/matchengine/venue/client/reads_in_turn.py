@@ -8,14 +8,35 @@ from typing import Any, TypeVar
 
 import grpc
 
+from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import read_any
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.leader_finder import pause, read_any
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
+from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
+from matchengine.v1.journal_pb2_grpc import JournalStub
 
 T = TypeVar("T")
 
 #: A call on a stub.
 StubCall = Callable[[Any], Awaitable[T]]
+
+
+async def journal_status(stub: JournalStub) -> JournalStatus:
+    """That of a node; an empty one if it has no journal."""
+    try:
+        status: JournalStatus = await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)
+    except grpc.aio.AioRpcError as error:
+        if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+            raise
+        return JournalStatus()
+    return status
+
+
+def still_repairing(timeout_s: float) -> NoLeaderError:
+    """The error for a reader who has waited in vain for a node's repair."""
+    why = "the nodes that answer have yet to copy a part of the journal from one that does not"
+    return NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}; see matchengine cluster status")
 
 
 class ReadsInTurn:
@@ -37,15 +58,26 @@ class ReadsInTurn:
         forgotten: Callable[[T], int],
         stub: Callable[[grpc.aio.Channel], Any] = MarketDataStub,
     ) -> T:
-        """The answer of a node that has forgotten nothing of it (0), or else the least."""
-        nodes = self._next_nodes()
-        best = await self._ask(nodes, call, stub)
-        for place in range(1, len(nodes)):
-            if not forgotten(best):
-                break
+        """The answer of a node that has forgotten nothing of it (0), or else the least, once it repairs no more."""
+        clock = asyncio.get_running_loop().time
+        deadline = clock() + self._timeout_s
+        while True:
+            nodes = self._next_nodes()
+            answers = []
             # Nodes differ in their retention, and one that was caught up by a snapshot lacks a range.
-            best = min(best, await self._ask([*nodes[place:], *nodes[:place]], call, stub), key=forgotten)
-        return best
+            for turn in ([*nodes[place:], *nodes[:place]] for place in range(len(nodes))):
+                answer = await self._ask(turn, call, stub)
+                if not forgotten(answer):
+                    return answer
+                answers.append((answer, turn))
+            best, turn = min(answers, key=lambda each: forgotten(each[0]))
+            status = await self._ask(turn, journal_status, JournalStub)
+            if not status.is_repairing:
+                # Its repair may have ended since its answer.
+                return min(best, await self._ask(turn, call, stub), key=forgotten) if status.is_on_disk else best
+            if clock() >= deadline:
+                raise still_repairing(self._timeout_s)
+            await pause()
 
     async def read_each(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any]) -> dict[str, T]:
         """The answers of all nodes that give one at once, by address; it waits only if there is none."""

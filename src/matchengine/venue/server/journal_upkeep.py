@@ -22,7 +22,7 @@ from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
-from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
+from matchengine.venue.journal_repair import NO_JOURNAL, UNREAD_BYTES, JournalRepair
 from matchengine.venue.journal_status import completeness, lack_of_room, missing_entries, status_message
 
 if TYPE_CHECKING:
@@ -90,6 +90,7 @@ def _status(node: RaftNode, keeper: JournalKeeper) -> pb.JournalStatus:
     status, retention = status_message(keeper.journal, node.applied), keeper.retention
     if retention is not None:
         status.is_on_disk = True
+        status.is_repairing = bool(status.missing) and keeper.journal.view.missing != keeper.lost
         status.max_bytes = 0 if retention.max_bytes == MAX_INT64 else retention.max_bytes
         status.max_age = 0 if retention.max_age_ns == MAX_INT64 else retention.max_age_ns
     return status
@@ -167,8 +168,10 @@ async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]
                 stubs[server.id] = JournalStub(for_cluster(channel, lambda: node.cluster_id))
             else:
                 absent[server.id] = "it does not answer"
-        repair = JournalRepair(keeper.journal, write)
+        repair, missing = JournalRepair(keeper.journal, write), keeper.journal.view.missing
         failures = absent | await repair.copy_from(stubs, None if absent else keeper.owner.first_entry)
+    if keeper.journal.view.missing == missing and all(reason == NO_JOURNAL for reason in failures.values()):
+        keeper.lost = missing
     return [f"{name}: {reason}" for name, reason in failures.items()]
 
 
