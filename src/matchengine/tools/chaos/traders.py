@@ -221,24 +221,33 @@ class Trader:
                 symbol = self._chance.choice(self._market.symbols)
                 await self._act(client, reader, symbol)
         if self._restart.is_set():
-            await self._crash(client)
+            await self._crash(client, reader)
         elif self._in_flight:
             await asyncio.wait(self._in_flight, timeout=4 * _TIMEOUT_S)
 
-    async def _crash(self, client: ExchangeClient) -> None:
+    async def _crash(self, client: ExchangeClient, reader: ExchangeReader) -> None:
         """Leave with batches in flight, whose outcome stays unknown."""
         symbols = self._market.symbols
-        # Without its account, the trader could not return in time.
-        if self._chance.random() < 0.5 and self._grants.reserve(self.number):
-            await self._have_orders_cancelled(client, symbols)
+        if self._chance.random() < 0.5:
+            await self._have_orders_cancelled(client, reader, symbols)
         for _ in range(_LAST_BATCHES if symbols else 0):
             symbol = self._chance.choice(symbols)
             await self._queue(client, symbol, (self._command(symbol),))
         await asyncio.sleep(self._chance.uniform(0, _LAST_MOMENT_S))
 
-    async def _have_orders_cancelled(self, client: ExchangeClient, symbols: Sequence[str]) -> None:
+    async def _have_orders_cancelled(
+        self, client: ExchangeClient, reader: ExchangeReader, symbols: Sequence[str]
+    ) -> None:
         """All orders are cancelled unless this trader returns in time."""
-        for symbol in {symbol for symbol, _ in self.remembered()}.union(symbols):
+        try:
+            # The trader forgets an order when it sends a cancel, which may be refused or lost.
+            orders = await reader.open_orders()
+        except MatchEngineError:
+            return
+        # Without its account, the trader could not return in time.
+        if not self._grants.reserve(self.number):
+            return
+        for symbol in {symbol for symbol, _ in self.remembered()}.union(symbols, (each.symbol for each in orders)):
             self._history.begin(symbol, self.number, Lapse(self.number))
         self._may_lapse = self._may_lapse_later = True
         await client.cancel_all_after(_RETURN_S)
