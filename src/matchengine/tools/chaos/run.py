@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -195,7 +195,7 @@ class _Run:
             cluster, network, self._traders, self._subscribers, self._routes.programs, self._progress, self._say
         )
         self._gauges = Gauges(cluster.places)
-        self._has_failed = self._do_feeds_fit = False
+        self._has_failed = False
         self._early_checks = EarlyChecks(self._history, self._market, self._subscribers, self._faults.problems)
 
     def _trader(self, number: int) -> Trader:
@@ -239,10 +239,10 @@ class _Run:
             if end is None:
                 await _cancel(following)
         self._say("checking the history")
-        order = await self._judge(None if end is None else following)
+        findings = await self._judge(None if end is None else following)
         await _cancel(following)
         records = list(self._history.records())
-        executions = await self._compare_routes(records, end)
+        executions = await self._compare_routes(records, end, findings.values())
         await self._cluster.stop()
         sums = balance(records, end.open_orders, end.next_order_id, end.next_trade_id) if end else None
         options = self._options
@@ -258,7 +258,7 @@ class _Run:
             {kind.value: count for kind, count in sorted(self._faults.done.items())},
             self._faults.full_disk_stops,
             sums,
-            order,
+            _linearizability(findings),
             FeedCounts(*self._subscribers.counts()),
             GrantCounts(len(self._grants.revocations), len(self._grants.refused)),
             end is not None and end.agree,
@@ -429,7 +429,7 @@ class _Run:
 
     # --- judging ---------------------------------------------------------------------------
 
-    async def _judge(self, following: asyncio.Task[None] | None) -> Linearizability:
+    async def _judge(self, following: asyncio.Task[None] | None) -> dict[str, Finding]:
         """Check every history, and wait a while for subscribers that may be late."""
         findings: dict[str, Finding] = {}
         wrong = list(self._history.by_symbol)
@@ -446,25 +446,27 @@ class _Run:
                 break
             await asyncio.sleep(_POLL_S)
         self._faults.problems += [f"feeds of {symbol}: {findings[symbol].misfit}" for symbol in wrong]
-        order = _linearizability(findings)
-        self._do_feeds_fit = not wrong and order.verdict is Verdict.LINEARIZABLE
-        return order
+        return findings
 
-    async def _compare_routes(self, records: Sequence[Record], end: _EndState | None) -> ExecutionCounts:
-        """Compare the executions on all routes, if the feeds have been found to be right."""
+    async def _compare_routes(
+        self, records: Sequence[Record], end: _EndState | None, findings: Collection[Finding]
+    ) -> ExecutionCounts:
+        """Compare the executions on all routes, unless the feeds have been found to be wrong."""
         feeds, answered = self._subscribers.executions(), list(told(records))
         counts = sum(map(len, feeds.values())), len(answered)
         if end is None:
             return ExecutionCounts(*counts, {}, {"all routes": "the cluster has not recovered"})
         misfits = [*misfits_of_feeds(feeds, answered, end.next_trade_id)]
         self._faults.problems += misfits
-        if misfits or not self._do_feeds_fit:
+        if misfits or any(finding.is_violation for finding in findings):
             return ExecutionCounts(*counts, {"feed": False}, {"other routes": "the feeds do not fit the model"})
         self._say("comparing the executions on all routes")
         routes = self._routes.to_compare()
         misfits = await asyncio.gather(*(misfit_of(route, feeds, self._options.recovery_s) for route in routes))
         self._faults.problems += filter(None, misfits)
         equal = {route.name: not misfit for route, misfit in zip(routes, misfits, strict=True)}
+        if any(finding.verdict is Verdict.UNKNOWN for finding in findings):
+            return ExecutionCounts(*counts, equal, {"feed": "the model's search is undecided", **self._routes.absent})
         return ExecutionCounts(*counts, {"feed": True, **equal}, self._routes.absent)
 
     def _operations(self, records: Sequence[Record]) -> OperationCounts:

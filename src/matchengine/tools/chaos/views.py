@@ -34,8 +34,8 @@ class FeedView(msgspec.Struct, frozen=True):
     """What subscribers have seen of an instrument.
 
     ``reports`` are those of each account, and ``trades`` and ``queues`` are None if the instrument had no subscriber.
-    ``queues`` are the last orders to buy and to sell in the book by order.  If the
-    feeds ``may_go_on``, only what has arrived is compared.  ``levels`` are both sides of the last book by price.
+    ``queues`` are the last orders to buy and to sell in the book by order.  If the feeds ``may_go_on``, only what has
+    arrived is compared.  ``levels`` are both sides of the last book by price.
     """
 
     reports: dict[int, tuple[SeenReport, ...]] = {}
