@@ -94,7 +94,7 @@ class FeedNodes:
                         without_journal.clear()
                         if (start := _behind_gap(response)) is not None:
                             if gap is None or gap.behind != after():
-                                gap = _Gap(after())
+                                gap = _Gap(after(), loop.time())
                                 failures.clear()  # those nodes may have come back long ago
                             gap.starts[address] = start
                             if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
@@ -102,8 +102,8 @@ class FeedNodes:
                             if (best := gap.best(address)) != address:
                                 turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
                                 break
-                            if await self._may_fill(address, response, silent_since):
-                                gap = None
+                            if await self._may_fill(address, response, gap.since):
+                                gap = _Gap(gap.behind, gap.since)
                                 break
                         yield response
                         silent_since = loop.time()
@@ -121,12 +121,12 @@ class FeedNodes:
                     call.cancel()
                 await pause()
 
-    async def _may_fill(self, address: str, response: Any, silent_since: float) -> bool:
+    async def _may_fill(self, address: str, response: Any, since: float) -> bool:
         """Whether a node may still copy what its response lacks, or has just done so; NoLeaderError after too long."""
         if not (complete_since := getattr(response, "complete_since", 0)):
             return False
         status = await journal_status(JournalStub(self._channels.get(address)))
-        if status.is_repairing and asyncio.get_running_loop().time() - silent_since > self._timeout_s:
+        if status.is_repairing and asyncio.get_running_loop().time() - since > self._timeout_s:
             raise still_repairing(self._timeout_s)
         return status.is_repairing or (status.is_on_disk and status.complete_since < complete_since)
 
@@ -157,9 +157,10 @@ def _behind_gap(response: Any) -> int | None:
 
 
 class _Gap:
-    """What nodes lack ``behind`` a sequence; ``starts`` has the one from which each goes on."""
+    """What nodes lack ``behind`` a sequence, known ``since`` a time; ``starts`` has the one from which each goes on."""
 
-    def __init__(self, behind: int | None) -> None:
+    def __init__(self, behind: int | None, since: float) -> None:
+        self.since = since
         self.behind = behind
         self.starts: dict[str, int] = {}
         self._is_judged = False
