@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from matchengine.exchange.types import ExecType
 from matchengine.gateways.fix.codec import Message
 from matchengine.tools.chaos.call_history import CommandReply, Record, Submit
-from matchengine.tools.chaos.executions import Execution, NoAnswerError, Route, misfit_of, misfits_of_feeds, told
-from matchengine.tools.chaos.gateway_clients import FixClient
+from matchengine.tools.chaos.executions import NoAnswerError, Route, SeenFill, misfit_of, misfits_of_feeds, told
+from matchengine.tools.chaos.gateway_clients import FixFollower
 from matchengine.tools.chaos.report import ExecutionCounts
 
-A, B, C = BOUGHT = [Execution(trade, 7, "I0", 1, Decimal("1.05"), Decimal(2), 5) for trade in (1, 2, 3)]
+A, B, C = BOUGHT = [SeenFill(trade, 7, "I0", 1, Decimal("1.05"), Decimal(2), 5) for trade in (1, 2, 3)]
 SOLD = [replace(fill, side=2, order_id=8) for fill in BOUGHT]
 RIGHT = {1: BOUGHT, 2: SOLD}
 OTHER = {"trade_id": 9, "order_id": 9, "symbol": "I1", "side": 2, "price": 1, "quantity": 1, "time_ms": 6}
@@ -65,7 +65,7 @@ def test_feeds_have_what_traders_were_told_and_both_sides_of_every_trade():
 
 
 def test_a_fix_client_takes_only_announced_duplicates_and_no_gap():
-    client = FixClient(1)
+    client = FixFollower(1)
     fill = {150: "F", 17: "x", 527: "1", 37: "7", 55: "I0", 54: "1", 31: "1.05", 32: "2", 60: "19700101-00:00:00.005"}
     for values, problems in ((fill, 0), (fill | {97: "Y"}, 0), (fill, 1), (fill | {97: "Y", 32: "1"}, 2)):
         client._take(Message("FIX.4.4", "8", values))

@@ -26,7 +26,7 @@ NS_IN_MS: Final = 1_000_000
 _POLL_S: Final = 0.25
 
 
-class Execution(msgspec.Struct, frozen=True, gc=False):
+class SeenFill(msgspec.Struct, frozen=True, gc=False):
     """What all routes tell of a fill."""
 
     trade_id: int
@@ -38,14 +38,14 @@ class Execution(msgspec.Struct, frozen=True, gc=False):
     time_ms: int
 
     @staticmethod
-    def of(fill: pb.Report) -> Execution:
+    def of(fill: pb.Report) -> SeenFill:
         """Translate a report."""
         amounts = Decimal(fill.last_px), Decimal(fill.last_qty)
-        return Execution(fill.trade_id, fill.order_id, fill.symbol, fill.side, *amounts, fill.exchange_time // NS_IN_MS)
+        return SeenFill(fill.trade_id, fill.order_id, fill.symbol, fill.side, *amounts, fill.exchange_time // NS_IN_MS)
 
 
 #: By account, the oldest first.
-Executions: TypeAlias = Mapping[int, Sequence[Execution]]
+FillsByAccount: TypeAlias = Mapping[int, Sequence[SeenFill]]
 
 
 class NoAnswerError(Exception):
@@ -56,11 +56,11 @@ class Route(msgspec.Struct, frozen=True):
     """A way to learn executions; ``read`` may raise NoAnswerError."""
 
     name: str
-    read: Callable[[], Awaitable[Executions]]
+    read: Callable[[], Awaitable[FillsByAccount]]
     may_be_late: bool = False
 
 
-def told(records: Iterable[Record]) -> Iterator[tuple[int, Execution]]:
+def told(records: Iterable[Record]) -> Iterator[tuple[int, SeenFill]]:
     """The fills in the answers to traders, with their accounts."""
     for record in records:
         if answer := record.answer:
@@ -68,10 +68,12 @@ def told(records: Iterable[Record]) -> Iterator[tuple[int, Execution]]:
                 exec_type, _, side, _, _, account, _, _, _, last_px, last_qty, _, _ = report
                 if exec_type == ExecType.TRADE and account:
                     amounts = Decimal(last_px).scaleb(-PRICE_DECIMALS), Decimal(last_qty)
-                    yield account, Execution(trade_id, order_id, record.symbol, side, *amounts, answer.time // NS_IN_MS)
+                    yield account, SeenFill(trade_id, order_id, record.symbol, side, *amounts, answer.time // NS_IN_MS)
 
 
-def misfits_of_feeds(feeds: Executions, answered: Iterable[tuple[int, Execution]], next_trade_id: int) -> Iterator[str]:
+def misfits_of_feeds(
+    feeds: FillsByAccount, answered: Iterable[tuple[int, SeenFill]], next_trade_id: int
+) -> Iterator[str]:
     """What the feeds lack of the ``answered`` fills, and trade ids that do not have one buyer and one seller."""
     followed = {(account, fill) for account, fills in feeds.items() for fill in fills}
     if lacking := [each for each in answered if each not in followed]:
@@ -83,7 +85,7 @@ def misfits_of_feeds(feeds: Executions, answered: Iterable[tuple[int, Execution]
         yield f"in the feeds, {len(wrong)} trades do not have one buyer and one seller, the first with id {wrong[0]}"
 
 
-async def misfit_of(route: Route, right: Executions, timeout_s: float) -> str:
+async def misfit_of(route: Route, right: FillsByAccount, timeout_s: float) -> str:
     """How a route differs from what is ``right``, after at most about ``timeout_s``; ``""`` if it does not."""
     deadline = time.monotonic() + timeout_s
     while True:
@@ -97,7 +99,7 @@ async def misfit_of(route: Route, right: Executions, timeout_s: float) -> str:
         await asyncio.sleep(_POLL_S)
 
 
-def _difference(right: Executions, found: Executions) -> tuple[str, bool]:
+def _difference(right: FillsByAccount, found: FillsByAccount) -> tuple[str, bool]:
     """The first difference, and whether it is only that the last executions are missing."""
     lateness = ""
     for account, fills in right.items():

@@ -20,7 +20,7 @@ from matchengine.exchange.types import ExecType, Side
 from matchengine.gateways.fix.codec import Decoder, Fields, Message, frame, pack
 from matchengine.gateways.fix.times import format_time, parse_time
 from matchengine.gateways.web.signatures import ApiKey, sign
-from matchengine.tools.chaos.executions import NS_IN_MS, Execution, NoAnswerError
+from matchengine.tools.chaos.executions import NS_IN_MS, NoAnswerError, SeenFill
 
 #: That of the run's own network namespace.
 HOST: Final = "127.0.0.1"
@@ -37,7 +37,7 @@ _PAGE_ROWS: Final = 100
 _GAP: Final = "no longer kept"
 
 
-class FixClient:
+class FixFollower:
     """A session of an account, which begins each connection with sequence number 1, and sends no order.
 
     ``executions`` are those of its ExecutionReports, by ExecID.  ``problems`` are gaps and unannounced duplicates.
@@ -45,7 +45,7 @@ class FixClient:
 
     def __init__(self, account: int) -> None:
         self.name = f"ACCOUNT{account}"
-        self.executions: dict[str, Execution] = {}
+        self.executions: dict[str, SeenFill] = {}
         self.problems: list[str] = []
         self.is_logged_on = False
         self._writer: asyncio.StreamWriter | None = None
@@ -63,7 +63,7 @@ class FixClient:
             self.is_logged_on = False
             await asyncio.sleep(_RETURN_S)
 
-    async def trade_capture(self) -> list[Execution]:
+    async def trade_capture(self) -> list[SeenFill]:
         """All executions, as a TradeCaptureReportRequest gets them; raises NoAnswerError."""
         if not self.is_logged_on:
             raise NoAnswerError(f"{self.name} is not logged on")
@@ -112,23 +112,23 @@ class FixClient:
         self._writer.write(frame(kind, pack(chain(head, body))))
 
 
-def _execution(message: Message) -> Execution:
+def _execution(message: Message) -> SeenFill:
     """Of an ExecutionReport or a TradeCaptureReport."""
     get = message.get
     amounts = Decimal(get(31)), Decimal(get(32))
-    return Execution(int(get(527)), int(get(37)), get(55), int(get(54)), *amounts, parse_time(get(60)) // NS_IN_MS)
+    return SeenFill(int(get(527)), int(get(37)), get(55), int(get(54)), *amounts, parse_time(get(60)) // NS_IN_MS)
 
 
-class RestClient:
+class RestFollower:
     """Polls ``myTrades`` as a bot does: it never asks again for what lies before its last trade."""
 
     def __init__(self, key: ApiKey) -> None:
         self.problems: list[str] = []
         self._key = key
-        self._fills: dict[str, list[Execution]] = defaultdict(list)
+        self._fills: dict[str, list[SeenFill]] = defaultdict(list)
 
     @property
-    def executions(self) -> list[Execution]:
+    def executions(self) -> list[SeenFill]:
         """Those of all instruments."""
         return sorted(chain(*self._fills.values()), key=lambda fill: fill.trade_id)
 
@@ -160,6 +160,6 @@ class RestClient:
         raise NoAnswerError(f"status {response.status}: {body}")
 
 
-def _own_trade(row: dict[str, Any]) -> Execution:
+def _own_trade(row: dict[str, Any]) -> SeenFill:
     side, amounts = Side.BUY if row["isBuyer"] else Side.SELL, (Decimal(row["price"]), Decimal(row["qty"]))
-    return Execution(row["id"], row["orderId"], row["symbol"], side.value, *amounts, row["time"])
+    return SeenFill(row["id"], row["orderId"], row["symbol"], side.value, *amounts, row["time"])

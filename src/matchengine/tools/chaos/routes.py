@@ -17,8 +17,8 @@ import grpc
 from matchengine.cluster.processes import ChildProcess
 from matchengine.exchange.types import ExecType, Side
 from matchengine.gateways.web.keys import issue_key
-from matchengine.tools.chaos.executions import NS_IN_MS, Execution, Executions, NoAnswerError, Route
-from matchengine.tools.chaos.gateway_clients import COMP_ID, FIX_PORT, HOST, WEB_PORT, FixClient, RestClient
+from matchengine.tools.chaos.executions import NS_IN_MS, FillsByAccount, NoAnswerError, Route, SeenFill
+from matchengine.tools.chaos.gateway_clients import COMP_ID, FIX_PORT, HOST, WEB_PORT, FixFollower, RestFollower
 from matchengine.tools.chaos.nodes import ChaosCluster
 from matchengine.tools.chaos.schedule import FaultKind
 from matchengine.tools.chaos.traders import ChaosMarket
@@ -52,8 +52,8 @@ class Routes:
         self._directory = directory
         self._tls = tls
         self._routes: list[Route] = []
-        self._fix: dict[int, FixClient] = {}
-        self._rest: dict[int, RestClient] = {}
+        self._fix: dict[int, FixFollower] = {}
+        self._rest: dict[int, RestFollower] = {}
         self._database: Database | None = None
 
     def start(self, postgres_url: str) -> None:
@@ -97,7 +97,7 @@ class Routes:
 
     def problems(self) -> Iterator[str]:
         """The first thing that was wrong for each client of a gateway."""
-        clients: Iterable[FixClient | RestClient] = (*self._fix.values(), *self._rest.values())
+        clients: Iterable[FixFollower | RestFollower] = (*self._fix.values(), *self._rest.values())
         return (client.problems[0] for client in clients if client.problems)
 
     # --- starting --------------------------------------------------------------------------
@@ -114,7 +114,7 @@ class Routes:
         self.programs[fault].start()
 
     def _start_fix(self) -> None:
-        self._fix = {account: FixClient(account) for account in self._accounts}
+        self._fix = {account: FixFollower(account) for account in self._accounts}
         sessions = [f"--session={client.name}={account}" for account, client in self._fix.items()]
         self._start(FaultKind.FIX_GATEWAY, "fix", "--listen", f"{HOST}:{FIX_PORT}", "--comp-id", COMP_ID, *sessions)
         self._routes.append(Route("FIX session", self._by_fix_session, may_be_late=True))
@@ -122,7 +122,7 @@ class Routes:
 
     def _start_web(self) -> None:
         keys = self._directory / "web-keys.json"
-        self._rest = {account: RestClient(issue_key(keys, account)) for account in self._accounts}
+        self._rest = {account: RestFollower(issue_key(keys, account)) for account in self._accounts}
         options = ("--listen", f"{HOST}:{WEB_PORT}", "--keys", str(keys), "--max-client-weight", "0")
         self._start(FaultKind.WEB_GATEWAY, "web", *options)
         self._routes.append(Route("REST", self._by_rest))
@@ -145,7 +145,7 @@ class Routes:
 
     # --- reading ---------------------------------------------------------------------------
 
-    async def _by_query(self, address: str) -> Executions:
+    async def _by_query(self, address: str) -> FillsByAccount:
         """Without the client, which would ask another node for what this one lacks."""
         stub, found = JournalStub(self._cluster.channels.get(address)), defaultdict(list)
         try:
@@ -157,23 +157,23 @@ class Routes:
                     page = await stub.Reports(query, timeout=_QUERY_S)
                     if page.complete_since:
                         raise NoAnswerError(f"the node is complete only since {page.complete_since} ns")
-                    found[account] += map(Execution.of, page.reports)
+                    found[account] += map(SeenFill.of, page.reports)
         except grpc.aio.AioRpcError as error:
             raise NoAnswerError(f"{error.code().name}: {error.details()}") from error
         return found
 
-    async def _by_fix_session(self) -> Executions:
+    async def _by_fix_session(self) -> FillsByAccount:
         return {account: [*client.executions.values()] for account, client in self._fix.items()}
 
-    async def _by_trade_capture(self) -> Executions:
+    async def _by_trade_capture(self) -> FillsByAccount:
         return {account: await client.trade_capture() for account, client in self._fix.items()}
 
-    async def _by_rest(self) -> Executions:
+    async def _by_rest(self) -> FillsByAccount:
         for client in self._rest.values():
             await client.catch_up(self._market.listed)
         return {account: client.executions for account, client in self._rest.items()}
 
-    def _by_parquet(self) -> Executions:
+    def _by_parquet(self) -> FillsByAccount:
         from pyarrow import parquet  # noqa: PLC0415 - optional
 
         rows: list[tuple[Any, ...]] = []
@@ -185,10 +185,10 @@ class Routes:
         return _by_account(rows)
 
 
-def _by_account(rows: Iterable[tuple[Any, ...]]) -> Executions:
+def _by_account(rows: Iterable[tuple[Any, ...]]) -> FillsByAccount:
     """Translate the rows of an export."""
     found = defaultdict(list)
     for account, trade_id, order_id, symbol, side, price, quantity, time_ns in rows:
         ids = int(trade_id), int(order_id)
-        found[account].append(Execution(*ids, symbol, Side[side.upper()].value, price, quantity, time_ns // NS_IN_MS))
+        found[account].append(SeenFill(*ids, symbol, Side[side.upper()].value, price, quantity, time_ns // NS_IN_MS))
     return found

@@ -13,7 +13,7 @@ from typing import Final
 from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.types import ExecType
 from matchengine.tools.chaos.call_history import PriceQueue, SeenReport, price_of, quantity_of, row_of
-from matchengine.tools.chaos.executions import Execution, Executions
+from matchengine.tools.chaos.executions import FillsByAccount, SeenFill
 from matchengine.tools.chaos.traders import ChaosMarket
 from matchengine.tools.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.v1 import exchange_pb2 as pb
@@ -31,7 +31,7 @@ class _Reports:
 
     def __init__(self) -> None:
         self.seen: list[tuple[str, SeenReport]] = []
-        self.executions: list[Execution] = []
+        self.executions: list[SeenFill] = []
         self.sequence = 0
         #: What is wrong with their positions.
         self.problems: list[str] = []
@@ -51,7 +51,7 @@ class _Reports:
         self.seen.append((report.symbol, row_of(report)))
         self.sequence = report.sequence
         if report.exec_type == chr(ExecType.TRADE):
-            self.executions.append(Execution.of(report))
+            self.executions.append(SeenFill.of(report))
 
 
 class ChaosSubscribers:
@@ -154,7 +154,7 @@ class ChaosSubscribers:
             None if by_price is None else (_ladder(by_price.bids), _ladder(by_price.asks)),
         )
 
-    def executions(self) -> Executions:
+    def executions(self) -> FillsByAccount:
         """Those in the reports of each account."""
         return {account: reports.executions for account, reports in self._reports.items()}
 
