@@ -122,7 +122,8 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directo
                 await asyncio.sleep(_PAUSE_S if fruitless else 0)
                 sources = await backup_sources(Admin(channels), addresses)
                 stubs = {address: JournalStub(channels.get(address)) for address in sources}
-                failures = await JournalRepair(journal, write).copy_from(stubs, index)
+                # With 0, only what the nodes have dropped is given up.  What they lack may be on one that is down.
+                failures = await JournalRepair(journal, write).copy_from(stubs, 0)
                 fruitless = fruitless + 1 if journal.view.missing == missing else 0
     finally:
         await channels.close()

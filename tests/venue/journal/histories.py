@@ -86,6 +86,11 @@ def written(fs, batches, ends, **options):
     return journal
 
 
+def search(journal, reader, *arguments, **options):
+    """The result of a query that pauses."""
+    return [*journal.search(reader, *arguments, **options)][-1]
+
+
 def content(journal, until, max_bytes=2000):
     """The batches that a journal has up to an index, and the ranges that it lacks."""
     found, lacking, after = [], [], 0

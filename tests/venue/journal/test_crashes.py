@@ -5,7 +5,7 @@ import random
 import pytest
 from crash_states import Crash
 from crash_trace import RecordingFileSystem
-from histories import PATH, between, content, extend, history, outside, time_at
+from histories import PATH, between, content, extend, history, outside, search, time_at
 
 from matchengine.replication.storage import files
 from matchengine.venue.journal import block_files, catalog, queries
@@ -69,8 +69,8 @@ def judge(state, before, after):
     extend(journal, BATCHES, journal.status().durable, END)
     found, lacking = content(journal, END, 10**6)
     assert found == outside(BATCHES, lacking)
-    rows = journal.read(queries.reports, ReportQuery(account=None), Paging(newest=True), END).rows
-    own = journal.read(queries.reports, ReportQuery(account=1), Paging(newest=True), END).rows
+    rows = search(journal, queries.reports, ReportQuery(account=None), Paging(newest=True), END).rows
+    own = search(journal, queries.reports, ReportQuery(account=1), Paging(newest=True), END).rows
     assert own == [row for row in rows if row[12] == 1]
     assert not told, "a file is damaged"
 

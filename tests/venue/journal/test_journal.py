@@ -7,16 +7,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 import pytest
-from histories import PATH, SECOND, between, content, extend, history, outside, reports_of, time_at, written
+from histories import PATH, SECOND, between, content, extend, history, outside, reports_of, search, time_at, written
 
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.testing.simulated_files import SimulatedFileSystem, no_fault
-from matchengine.venue.journal import block_files, catalog, cursors, queries
+from matchengine.venue.journal import block_files, catalog, cursors, plain_loops, queries, table
 from matchengine.venue.journal import journal as journal_module
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
-from matchengine.venue.journal.records import Batch
+from matchengine.venue.journal.records import BOOKS, Batch, pack_marks
 from matchengine.venue.journal.retention import Retention
 
 BATCHES = [*history(0)]
@@ -44,7 +44,7 @@ def missing(journal):
 
 
 def of_account(journal, account=1):
-    return journal.read(queries.reports, ReportQuery(account=account), Paging(newest=True), END)
+    return search(journal, queries.reports, ReportQuery(account=account), Paging(newest=True), END)
 
 
 def test_a_restart_finds_what_was_written_and_not_what_was_only_appended(fs):
@@ -84,6 +84,35 @@ def test_an_earlier_snapshot_discards_what_the_log_brings_again(fs, index):
     for each in (journal, Journal.open(fs, PATH)):
         assert content(each, until) == (between(BATCHES, 0, index) + other, [])
         assert len(each.view.checkpoints) == (index >= 60)
+
+
+@pytest.mark.parametrize("first", [0, 30])
+def test_an_entry_that_a_snapshot_interrupts_between_its_batches_is_missing(fs, first):
+    done = next(place for place in range(1, len(BATCHES)) if BATCHES[place - 1].index == BATCHES[place].index > 30)
+    index, journal = BATCHES[done].index, written(fs, BATCHES, [first])
+    for batch in between(BATCHES[:done], first, index):
+        journal.append(batch)
+    journal.stand_at(END, time_at(BATCHES, END))
+    assert content(journal, END) == (between(BATCHES, 0, index - 1), [(index - 1, END)])
+    assert Journal.open(fs, PATH).view.durable == index - 1
+
+
+def test_a_long_step_is_passed_once(monkeypatch):
+    class CountedRun(list):
+        looks = 0
+
+        def __getitem__(self, place):
+            self.looks += 1
+            return super().__getitem__(place)
+
+    monkeypatch.setattr(table, "loops", plain_loops)
+    monkeypatch.setattr(table, "_PIECE", 10)
+    journal, updates = Journal(), (b"A\1\0\0\1" + bytes(35)) * 1000
+    journal.append(Batch(1, 1, level=7, updates=(updates,), marks=pack_marks([(1, 0, 1000)], 1, 1)))
+    runs = journal.view.tables[0].columns[BOOKS]._runs
+    runs[1] = CountedRun(runs[1])
+    assert [step.records for step in cursors.steps_after(journal.view, 1, 0, 100)] == [updates]
+    assert runs[1].looks < 5000
 
 
 def test_a_later_snapshot_leaves_a_range_missing_that_is_filled_in_parts(fs):
@@ -314,8 +343,8 @@ def test_memory_is_bounded_with_and_without_a_disk(fs, monkeypatch):
         if on_disk.is_overfull:
             waits += 1
             on_disk.write()
-        assert sum(table.memory_bytes for table in in_memory.view.tables) < 70_000
-        assert sum(table.memory_bytes for table in on_disk.view.tables) < 80_000
+        assert sum(each.memory_bytes for each in in_memory.view.tables) < 70_000
+        assert sum(each.memory_bytes for each in on_disk.view.tables) < 80_000
     assert waits
     assert content(on_disk, END) == (BATCHES, [])
     dropped = in_memory.status().complete_after
@@ -327,12 +356,12 @@ def test_an_exchange_time_that_is_set_back_hides_nothing(fs):
         return msgspec.structs.replace(report, exchange_time=report.exchange_time - 25 * SECOND).pack()
 
     batches = between(BATCHES, 0, 60) + [
-        Batch(batch.index, batch.time - 25 * SECOND, reports=(b"".join(map(earlier, reports_of([batch]))),))
+        Batch(batch.index, batch.time - 25 * SECOND, level=7, reports=(b"".join(map(earlier, reports_of([batch]))),))
         for batch in between(BATCHES, 60, END)
     ]
     first, last = time_at(BATCHES, 10), time_at(BATCHES, 30)
     query = ReportQuery(account=1, from_time=first, to_time=last)
-    found = written(fs, batches, [45, 90, END]).read(queries.reports, query, Paging(), END)
+    found = search(written(fs, batches, [45, 90, END]), queries.reports, query, Paging(), END)
     reports = [each for each in reports_of(batches) if each.account == 1 and each.sequence]
     expected = [each for each in reports if first <= each.exchange_time < last]
     assert expected[0].index < 60 < expected[-1].index

@@ -45,6 +45,7 @@ def all_of(module, column, chunks, keys):
     sizes = [runs.add(some) for some in chunks]
     found = [sizes, runs.first_order_id, runs.first_trade_id, runs.last_trade_id, runs.changed(30), runs.changed(0)]
     found += [(runs.count(key), runs.read(key, 3, 17), runs.read(key, 0, 10**6)) for key in (*keys, ANY)]
+    found += [runs.read(keys[0], start, start + 1) for start in range(20)]
     found += [
         runs.seek(key, sequence, index) for key in keys for sequence, index in ((0, 0), (9, 0), (3, 25), (999, 0))
     ]

@@ -4,13 +4,17 @@ import random
 from itertools import groupby
 
 import pytest
-from histories import ACCOUNTS, PATH, SECOND, between, content, history, outside, reports_of, time_at, written
+from exchange_tools import instrument_batch
+from histories import ACCOUNTS, PATH, SECOND, between, content, history, outside, reports_of, search, time_at, written
 
 from matchengine.errors import InputError
+from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
 from matchengine.exchange.full_reports import Liquidity, unpack_full_report, unpack_full_reports
 from matchengine.exchange.layout import TRADE
 from matchengine.exchange.types import ExecType, Side
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulated_files import SimulatedFileSystem
+from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal import catalog, cursors, queries, segment
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery, TickCandle, TradeQuery
@@ -93,7 +97,7 @@ class Case:
         of_all, of_kept = expected(is_whole=True), expected(is_whole=False)
         rows, after, is_complete = [], b"", True
         while True:
-            page = self.journal.read(read, query, Paging(limit, after), self.until, **options)
+            page = search(self.journal, read, query, Paging(limit, after), self.until, **options)
             assert len(page.rows) <= limit
             assert not page.more or page.next != after
             rows += map(unpack, page.rows)
@@ -104,8 +108,8 @@ class Case:
         assert rows == of_kept, query
         assert not is_complete or rows == of_all, query
         assert is_complete or self.journal.view.gaps
-        assert not self.journal.read(read, query, Paging(limit, after), self.until, **options).rows
-        page = self.journal.read(read, query, Paging(limit, newest=True), self.until, **options)
+        assert not search(self.journal, read, query, Paging(limit, after), self.until, **options).rows
+        page = search(self.journal, read, query, Paging(limit, newest=True), self.until, **options)
         assert [*map(unpack, page.rows)] == of_kept[-limit:], query
         assert page.complete_since or [*map(unpack, page.rows)] == of_all[-limit:], query
         return rows
@@ -304,11 +308,11 @@ def test_a_token_holds_on_a_node_with_other_segments():
     rows, page = [], queries.Page([], more=True)
     while page.more:
         nodes.reverse()
-        page = nodes[0].read(queries.reports, ReportQuery(account=None), Paging(5, page.next), end)
+        page = search(nodes[0], queries.reports, ReportQuery(account=None), Paging(5, page.next), end)
         rows += map(unpack_full_report, page.rows)
     assert rows == [report for report in reports_of(batches) if report.sequence]
     with pytest.raises(InputError, match="after: 3 bytes are not the field next of a page"):
-        nodes[0].read(queries.reports, ReportQuery(account=1), Paging(5, b"abc"), end)
+        search(nodes[0], queries.reports, ReportQuery(account=1), Paging(5, b"abc"), end)
 
 
 def test_an_answer_is_whole_if_nothing_of_it_can_lie_in_what_is_dropped():
@@ -320,12 +324,12 @@ def test_an_answer_is_whole_if_nothing_of_it_can_lie_in_what_is_dropped():
     early, late = reports[0], next(each for each in reversed(reports) if each.exec_type == ExecType.NEW)
 
     def lacks(read, paging=Paging(), **fields):  # noqa: B008
-        return journal.read(read, ReportQuery(**{"account": late.account} | fields), paging, end).complete_since
+        return search(journal, read, ReportQuery(**{"account": late.account} | fields), paging, end).complete_since
 
     assert lacks(queries.reports) == lacks(queries.reports, from_time=since - 1) == since
     assert lacks(queries.reports, account=early.account, order_id=early.order_id) == since
     assert lacks(queries.orders, cl_ord_id=999) == since
-    second = journal.read(queries.reports, ReportQuery(account=late.account), Paging(2), end).next
+    second = search(journal, queries.reports, ReportQuery(account=late.account), Paging(2), end).next
     assert not lacks(queries.reports, Paging(after=second))
     assert not lacks(queries.reports, Paging(2, newest=True))
     assert not lacks(queries.reports, from_time=since)
@@ -335,3 +339,39 @@ def test_an_answer_is_whole_if_nothing_of_it_can_lie_in_what_is_dropped():
     assert not lacks(queries.orders, first_order_id=late.order_id)
     assert not lacks(queries.reports, account=77, sequence=0)
     assert lacks(queries.reports, account=77, sequence=1) == since
+
+
+@pytest.mark.parametrize("kept_as", ["table", "segment", "merged segment"])
+def test_queries_say_that_they_lack_what_happened_at_machine_level_0(kept_as):
+    def trade(name):
+        how = (OrdType.LIMIT, TimeInForce.GTC, 0)
+        orders = [CommandRecord(CommandType.NEW, side, *how, 1, side, 0, name, 0, 100, 1) for side in Side]
+        return pack_batch(b"".join(order.pack() for order in orders))
+
+    exchange = RecordedExchange()
+    journal = exchange.keeper.journal = Journal.open(SimulatedFileSystem(), PATH)
+    for index, (level, data) in enumerate([(0, instrument_batch(b"S")), (0, trade(1)), (7, trade(2))], 1):
+        exchange.apply([Entry(index, 1, data=data, appended_at=index * SECOND, level=level)])
+        if kept_as == "merged segment" or (kept_as, index) == ("segment", 3):
+            journal.seal()
+            journal.write()
+    if kept_as == "merged segment":
+        segment.JournalSegment.merge(journal._disk, journal.view.segments)
+        journal = Journal.open(journal._disk.fs, PATH)
+        assert len(journal.view.segments) == 1
+
+    def ask(read, query, **options):
+        page = search(journal, read, query, Paging(), 3, **options)
+        return len(page.rows), page.complete_since
+
+    since = 2 * SECOND + 1
+    assert ask(queries.reports, ReportQuery(account=1, sequence=2, executions=True)) == (1, since)
+    assert ask(queries.orders, ReportQuery(account=None)) == (2, since)
+    assert ask(queries.orders, ReportQuery(account=1, sequence=2, cl_ord_id=1)) == (0, since)
+    assert ask(queries.trades, TradeQuery(instruments=[1], sequence=4)) == (1, since)
+    assert ask(queries.candles, TradeQuery(instruments=[1], sequence=4), interval=60 * SECOND) == (1, since)
+    assert journal.read(queries.parties, 1, 3).complete_since == since
+    assert ask(queries.reports, ReportQuery(account=1, cl_ord_id=2)) == (2, 0)
+    assert ask(queries.reports, ReportQuery(account=1, from_time=since)) == (2, 0)
+    assert ask(queries.trades, TradeQuery(instruments=[1], first_trade_id=2)) == (1, 0)
+    assert content(journal, 3)[1] == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from contextlib import aclosing, asynccontextmanager
 
@@ -22,9 +23,10 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal import queries
 from matchengine.venue.journal.block_files import Directory
 from matchengine.venue.journal.retention import Retention
-from matchengine.venue.server import drop_copy, subscribers
+from matchengine.venue.server import drop_copy, journal_pages, subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.work_share import WorkShare
 
@@ -66,6 +68,25 @@ async def test_pages_go_on_at_another_node_and_with_later_rows(market):
         assert told == [(["1", "2"], True, 4), (["3"], False, 4), (["4"], False, 5)]
         orders = await stubs[0].Orders(pb.ReportQuery(account=1, client_id="1"))
         assert [(each.order_id, each.ord_status, each.avg_px) for each in orders.reports] == [(7, "2", "1.00")]
+
+
+async def test_a_long_search_lets_other_queries_pass_and_ends_with_its_caller(make_node, monkeypatch):
+    monkeypatch.setattr(journal_pages, "_TURN_S", 0)
+    exchange = Market([node := make_node()])
+    for _ in range(50):
+        trade(exchange, 1, 100)
+        node.machine.inner.journal.seal()
+    folded, fold = [], queries._fold
+    monkeypatch.setattr(queries, "_fold", lambda part, *others: folded.append(part) or fold(part, *others))
+    pages = journal_pages.JournalPages(node, node.machine.inner)
+    day = pb.CandleQuery(symbol="ACME", interval=86_400 * SECOND, paging={"newest": True})
+    search = asyncio.create_task(pages.candles(day))
+    while not folded:
+        assert await pages.read(lambda view: view.tables)
+    search.cancel()
+    await asyncio.wait([search])
+    assert len(folded) < 5
+    assert [candle.trades for candle in (await pages.candles(day)).candles] == [50]
 
 
 async def test_trades_and_candles_span_a_change_of_tick_and_lot(journal):

@@ -545,11 +545,11 @@ cdef class Runs:
         cdef Record position
         while low < high:
             place = middle = (low + high) // 2
-            while place and not position_of(run.records[place], self.column):
+            while place > low and not position_of(run.records[place], self.column):
                 place -= 1
             position = position_of(run.records[place], self.column)
             if position and word(position) >= sequence and word(position + 8) >= index:
-                high = middle
+                high = place
             else:
                 low = middle + 1
         return low
@@ -559,9 +559,9 @@ cdef class Runs:
         cdef size_t count = run.count, place, size = 0
         start, stop = min(start, count), min(stop, count)
         if key != ANY:
-            while start < count and not position_of(run.records[start], self.column):
+            while start < stop and not position_of(run.records[start], self.column):
                 start += 1
-            while stop < count and not position_of(run.records[stop], self.column):
+            while start < stop < count and not position_of(run.records[stop], self.column):
                 stop += 1
         for place in range(start, stop):
             size += size_of(run.records[place], self.column)

@@ -21,11 +21,11 @@ from matchengine.replication.storage.files import FileSystem, open_directory
 from matchengine.venue.journal import catalog, retention, segment
 from matchengine.venue.journal.block_files import DamageError, Directory
 from matchengine.venue.journal.catalog import Catalog
-from matchengine.venue.journal.records import Batch, Gap
+from matchengine.venue.journal.records import Batch, Gap, Search
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.segment import JournalSegment, compress, decompress
 from matchengine.venue.journal.table import Table
-from matchengine.venue.journal.view import Checkpoint, JournalView
+from matchengine.venue.journal.view import Checkpoint, JournalView, Part
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -68,6 +68,8 @@ class Journal:
         self._retention = Retention()
         self._on_damage: Callable[[str], None] = lambda _text: None
         self._table = Table(0, 0)
+        #: The last entry that is known to be whole.
+        self._reached = 0
         #: What it has now.  A reader that may meet a file goes through :meth:`read`.
         self.view = JournalView((self._table,))
         self._changing = Lock()
@@ -109,7 +111,12 @@ class Journal:
     def reach(self, index: int) -> None:
         """Note that all entries up to ``index`` have been applied, also those without a batch."""
         summary = self._table.summary
-        summary.until = max(summary.until, index)
+        summary.until = self._reached = max(summary.until, index)
+
+    def mark_unnumbered(self) -> None:
+        """Note that the entries so far have had reports at machine level 0, also if they are not here."""
+        summary = self._table.summary
+        summary.unnumbered = summary.until, summary.time
 
     def seal(self) -> None:
         """End the table, between two entries, so that :meth:`write` makes all durable that has been reached."""
@@ -142,6 +149,19 @@ class Journal:
                 return reader(view, *arguments, **options)
             except DamageError as error:
                 self._lose(view, error)
+
+    def search(
+        self, reader: Callable[Concatenate[JournalView, P], Search[R]], *arguments: P.args, **options: P.kwargs
+    ) -> Iterator[R | None]:
+        """As :meth:`read`, for a function that pauses: None for each pause, and then the result."""
+        while True:
+            view = self.view
+            try:
+                yield (yield from reader(view, *arguments, **options))
+            except DamageError as error:
+                self._lose(view, error)
+            else:
+                return
 
     def status(self) -> Holdings:
         """What it has."""
@@ -177,14 +197,20 @@ class Journal:
         """Go on behind ``index``, where a snapshot has put the exchange; nothing may be appended meanwhile.
 
         What is behind that index is discarded, because the log brings it again.  What is lacking before it is missing.
+        So is the last entry unless it has been reached: a snapshot may come between two of its batches.
         """
         with self._writing:
             if self._directory is not None:
+                summary = self._table.summary
+                if summary.until > max(summary.after, self._reached):
+                    with self._changing:
+                        self._table = _up_to(self._table, summary.until - 1)
+                        self.view = replace(self.view, tables=(*self.view.tables[:-1], self._table))
                 self.seal()
                 self.write()
                 self.read(self._discard_behind, index, time)
             with self._changing:
-                self._table = Table(index, time)
+                self._table, self._reached = Table(index, time), index
                 self.view = replace(self.view, tables=(self._table,), durable=index if self._directory else 0)
                 if self._directory is None:
                     self.view = replace(self.view, dropped=index, dropped_time=time)
@@ -350,11 +376,7 @@ class Journal:
             self._keep(lambda _segment: True, dropped=index, dropped_time=time)
         for each in view.segments:
             if each.summary.after < index < each.summary.until:
-                table = Table(each.summary.after, each.summary.since)
-                for batch in takewhile(lambda batch: batch.index <= index, each.batches()):
-                    table.append(batch)
-                table.summary.until = index
-                self._add(JournalSegment.write(self._disk, table))
+                self._add(JournalSegment.write(self._disk, _up_to(each, index)))
         self._keep(lambda each: each.summary.until <= index, lambda each: each.entry <= index)
 
     def _merge(self, view: JournalView) -> None:
@@ -391,6 +413,17 @@ class Journal:
             else:
                 fs.unlink(path)
         self._on_damage(str(error))
+
+
+def _up_to(part: Part, index: int) -> Table:
+    """The beginning of a part."""
+    table = Table(part.summary.after, part.summary.since)
+    for batch in takewhile(lambda batch: batch.index <= index, part.batches()):
+        table.append(batch)
+    table.summary.until = index
+    if part.summary.unnumbered[0] <= index:
+        table.summary.unnumbered = part.summary.unnumbered
+    return table
 
 
 def _names(view: JournalView) -> set[str]:

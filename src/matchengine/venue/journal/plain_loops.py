@@ -12,7 +12,6 @@ The codes 0 to 8 are the number of bytes of the difference (zigzag, little-endia
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from struct import Struct, pack
@@ -218,24 +217,30 @@ class Runs:
     def seek(self, key: int, sequence: int, index: int) -> int:
         """The place in a run of the first report or mark that has at least this sequence and this index."""
         run = self._runs.get(key, [])
-
-        def is_reached(place: int) -> bool:
-            while place and not _position(run[place], self._column):
+        low, high = 0, len(run)
+        while low < high:
+            place = middle = (low + high) // 2
+            # Not below ``low``, so that the updates of a long step are passed once.
+            while not (position := _position(run[place], self._column)) and place > low:
                 place -= 1
-            position = _position(run[place], self._column)
-            return bool(position) and position[0] >= sequence and position[1] >= index
-
-        return bisect_left(range(len(run)), True, key=is_reached)
+            if position and position[0] >= sequence and position[1] >= index:
+                high = place
+            else:
+                low = middle + 1
+        return low
 
     def read(self, key: int, start: int, stop: int) -> bytes:
         """The records of a run, or all, between two places.  Updates are where their mark is."""
         if key == ANY:
             return b"".join([record for _, record in self._log[start:stop]])
         run = self._runs.get(key, [])
-        return b"".join(run[self._next_start(run, start) : self._next_start(run, stop)])
+        stop = min(stop, len(run))
+        # The pieces inside a long step are empty, and none of them may look for its end.
+        start = self._next_start(run, start, stop)
+        return b"".join(run[start : self._next_start(run, stop, len(run))]) if start < stop else b""
 
-    def _next_start(self, run: list[bytes], place: int) -> int:
-        while self._column != REPORTS and place < len(run) and run[place][0]:
+    def _next_start(self, run: list[bytes], place: int, end: int) -> int:
+        while self._column != REPORTS and place < end and run[place][0]:
             place += 1
         return place
 

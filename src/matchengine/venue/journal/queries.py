@@ -1,7 +1,7 @@
 """The queries of journal.proto on packed records.
 
-Each is a function of a view, for :meth:`Journal.read`.  It sees the log up to the index ``until``, which has
-been applied.  Rejections are in no answer but that of :func:`last_report`.
+Each is a function of a view, for :meth:`Journal.read` or :meth:`Journal.search`.  It sees the log up to the index
+``until``, which has been applied.  Rejections are in no answer but that of :func:`last_report`.
 
 Rules of this file.  A token counts in the log, never in segments, so it holds on every node.  An answer has
 ``complete_since`` unless the journal can prove that nothing of it lies in a gap.
@@ -38,6 +38,7 @@ from matchengine.venue.journal.records import (
     UNNUMBERED,
     Gap,
     Match,
+    Search,
 )
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.view import JournalView, Part
@@ -137,13 +138,13 @@ _Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int
 # --- reports and orders --------------------------------------------------------------------
 
 
-def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Search[Page[bytes]]:
     """Full reports, in the order of the log."""
     match = _report_match(query, until)
     if query.executions:
         match = replace(match, exec_type=ExecType.TRADE)
     if not query.order_id and not query.cl_ord_id:
-        page, gaps = _page(view, _report_parts(view, match), match, paging, _read_reports)
+        page, gaps = yield from _page(view, _report_parts(view, match), match, paging, _read_reports)
         return _with_gaps(view, page, gaps, query)
     last, gaps = _find_order(view, query, until)
     if not last:
@@ -152,11 +153,11 @@ def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -
     match = replace(match, key=order.account, last_order_id=order.order_id)
     match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
     parts = {*_entered(view.parts, [order.order_id]), *_with_old_orders(view, view.parts, [order.order_id])}
-    page, passed = _page(view, [part for part in view.parts if part in parts], match, paging, _read_reports)
+    page, passed = yield from _page(view, [part for part in view.parts if part in parts], match, paging, _read_reports)
     return _with_gaps(view, page, [*gaps, *[gap for gap in passed if gap.after < order.index]], query)
 
 
-def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Page[bytes]:
+def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Search[Page[bytes]]:
     """The last report of each order, in the order of their ids.  A list has the orders whose first report is kept."""
     after = _token(paging)[0]
     match = _report_match(query, until)
@@ -170,7 +171,7 @@ def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) ->
     else:
         match = replace(match, exec_type=ExecType.NEW)
         entered = Paging(paging.limit, b"", paging.newest)
-        page, gaps = _page(view, _report_parts(view, match), match, entered, _read_reports, needs_row=True)
+        page, gaps = yield from _page(view, _report_parts(view, match), match, entered, _read_reports, needs_row=True)
         if page.rows:
             page.rows = last_reports(view, query.account, [*map(_order_id, page.rows)], until).rows
             gaps += _gaps_while_open(view, page.rows)
@@ -205,7 +206,7 @@ def last_reports(view: JournalView, account: int | None, order_ids: Sequence[int
             left = [order_id for order_id in left if order_id not in later]
     gaps = _gaps_while_open(view, filter(None, last.values()))
     if unknown := [order_id for order_id in ids if not last[order_id]]:
-        gaps += _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(unknown)))
+        gaps += _within(view, view.query_gaps, Match(key=ANY, last_index=until, first_order_id=min(unknown)))
     return Page([last[order_id] for order_id in order_ids], complete_since=view.complete_since(gaps))
 
 
@@ -220,7 +221,7 @@ def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes
             entry = _entry_reports(part, _index(last))
             last = max(last, rejection, key=entry.rfind)
         elif rejection:
-            last, gaps = rejection, [gap for gap in view.gaps if _index(rejection) <= gap.after < until]
+            last, gaps = rejection, [gap for gap in view.query_gaps if _index(rejection) <= gap.after < until]
     return _with_gaps(view, Page([last] if last else []), gaps, query)
 
 
@@ -232,7 +233,7 @@ def parties(view: JournalView, trade_id: int, until: int) -> Page[bytes]:
     blocks = (block for part in _overlapping(view.parts, match) for block in part.blocks(REPORTS, match))
     rows = [*islice((row for block in blocks for row in loops.split(loops.select(block, match))), 2)]
     rows.sort(key=lambda row: ((report := unpack_full_report(row)).liquidity == Liquidity.MAKER, report.side))
-    return Page(rows, complete_since=0 if rows else view.complete_since(_within(view, view.gaps, match)))
+    return Page(rows, complete_since=0 if rows else view.complete_since(_within(view, view.query_gaps, match)))
 
 
 def _report_match(query: ReportQuery, until: int) -> Match:
@@ -291,14 +292,16 @@ def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[byte
             raise InputError("client_id: a client id names an order of one account; give the account")
         match = Match(key=query.account, cl_ord_id=query.cl_ord_id, last_index=until)
         named, _ = _last_named(view, query.account, match)
-        gaps = [gap for gap in view.gaps if (_index(named) if named else 0) <= gap.after < until]
+        gaps = [gap for gap in view.query_gaps if (_index(named) if named else 0) <= gap.after < until]
         if not named or order_id not in (0, _order_id(named)):
             return b"", gaps
         order_id = _order_id(named)
     last = last_reports(view, query.account, [order_id], until).rows[0]
     if last:
         return last, gaps + _gaps_while_open(view, [last])
-    return b"", _within(view, view.gaps, Match(key=ANY, last_index=until, first_order_id=min(order_id, MAX_INT64)))
+    return b"", _within(
+        view, view.query_gaps, Match(key=ANY, last_index=until, first_order_id=min(order_id, MAX_INT64))
+    )
 
 
 def _last_named(view: JournalView, account: int, match: Match) -> tuple[bytes, Part | None]:
@@ -326,7 +329,7 @@ def _order_id(report: bytes) -> int:
 # --- trades and candles --------------------------------------------------------------------
 
 
-def trades(view: JournalView, query: TradeQuery, paging: Paging, until: int) -> Page[tuple[int, bytes]]:
+def trades(view: JournalView, query: TradeQuery, paging: Paging, until: int) -> Search[Page[tuple[int, bytes]]]:
     """Packed trades, each with its instrument."""
 
     def read(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, tuple[int, bytes]]], int]]:
@@ -339,13 +342,13 @@ def trades(view: JournalView, query: TradeQuery, paging: Paging, until: int) -> 
                 yield [(TRADE.unpack(trade)[3], (number, trade)) for trade in each], len(block)
 
     match = _match(query, until)
-    page, gaps = _page(view, _trade_parts(view, query, match), match, paging, read)
+    page, gaps = yield from _page(view, _trade_parts(view, query, match), match, paging, read)
     return _with_gaps(view, page, gaps, query)
 
 
 def candles(
     view: JournalView, query: TradeQuery, paging: Paging, until: int, *, interval: int, origin: int = 0
-) -> Page[TickCandle]:
+) -> Search[Page[TickCandle]]:
     """Candles by time and instrument.  The limit counts times, and a candle is never divided between pages."""
     origin %= interval
 
@@ -360,6 +363,7 @@ def candles(
     for part in reversed(parts) if paging.newest else parts:
         if not _overlapping([part], match):
             continue
+        yield
         time = _only_interval(part, match, interval, origin)
         for number in query.instruments:
             if time is None:
@@ -378,7 +382,7 @@ def candles(
             else:
                 match = replace(match, last_time=min(times[-1] + interval - 1, MAX_INT64))
     rows = [candle for time in sorted(found) for _, candle in sorted(found[time].items())]
-    page = _with_gaps(view, Page(rows), _within(view, view.gaps, match), query)
+    page = _with_gaps(view, Page(rows), _within(view, view.query_gaps, match), query)
     if not paging.newest:
         page.next, page.more = _TOKEN.pack(min(rows[-1].time + 1, MAX_INT64), 0) if rows else paging.after, more
     return page
@@ -462,7 +466,7 @@ def _overlapping(parts: Sequence[Part], match: Match) -> list[Part]:
 
 def _page(
     view: JournalView, parts: Sequence[Part], match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
-) -> tuple[Page[R], list[Gap]]:
+) -> Search[tuple[Page[R], list[Gap]]]:
     """A page of the matching rows, and the gaps that it passes.  With ``needs_row``, it is empty only at the end."""
     index, count = _token(paging)
     match = replace(match, first_index=max(index, 0))
@@ -470,34 +474,37 @@ def _page(
     found = list[tuple[int, R]]()
     if paging.newest:
         # The rows that the token skips are the first ones, so they are known only when all are found.
-        for rows, _ in (each for part in reversed(parts) for each in read(part, match, True)):
-            found += reversed(rows)
-            if len(found) >= paging.limit and found[paging.limit - 1][0] > index:
-                match = replace(match, first_index=found[paging.limit - 1][0])
-                break
+        for part in reversed(parts):
+            yield
+            for rows, _ in read(part, match, True):
+                found += reversed(rows)
+                if len(found) >= paging.limit and (first := found[paging.limit - 1][0]) > index:
+                    page = Page([row for _, row in found[paging.limit - 1 :: -1]])
+                    return page, _within(view, view.query_gaps, replace(match, first_index=first))
         found = [row for place, row in enumerate(reversed(found)) if place >= count or row[0] != index]
-        return Page([row for _, row in found[-paging.limit :]]), _within(view, view.gaps, match)
-    skipped = scanned = 0
+        return Page([row for _, row in found[-paging.limit :]]), _within(view, view.query_gaps, match)
+    to_skip, scanned = count, 0
     page = Page[R]([])
     for part in parts:
         if scanned >= MAX_SCAN_BYTES and (page.rows or not needs_row):
             index, count, page.more = part.summary.after + 1, 0, True
             match = replace(match, last_index=part.summary.after)
             break
+        yield
         scanned += _PART_BYTES
         for rows, size in read(part, match, False):
             scanned += size
             for row_index, row in rows:
-                if row_index == match.first_index and skipped < _token(paging)[1]:
-                    skipped += 1
+                if row_index == match.first_index and to_skip > 0:
+                    to_skip -= 1
                 elif len(page.rows) == paging.limit:
                     page.next, page.more = _TOKEN.pack(index, count), True
-                    return page, _within(view, view.gaps, replace(match, last_index=index))
+                    return page, _within(view, view.query_gaps, replace(match, last_index=index))
                 else:
                     page.rows.append(row)
                     index, count = row_index, count + 1 if row_index == index else 1
     page.next = _TOKEN.pack(index, count)
-    return page, _within(view, view.gaps, match)
+    return page, _within(view, view.query_gaps, match)
 
 
 # --- gaps ----------------------------------------------------------------------------------
@@ -515,7 +522,7 @@ def _within(view: JournalView, gaps: Iterable[Gap], match: Match) -> list[Gap]:
         first, last = 0, MAX_INT64
         for each in (part.summary for part in view.parts):
             if 0 < each.first_order_id <= match.first_order_id or 0 < each.first_trade_id <= match.first_trade_id:
-                first = each.after
+                first = each.until
             if each.last_trade_id >= match.last_trade_id:
                 last = min(last, each.until)
         found = [gap for gap in found if first <= gap.after < last]
@@ -525,7 +532,7 @@ def _within(view: JournalView, gaps: Iterable[Gap], match: Match) -> list[Gap]:
 def _gaps_while_open(view: JournalView, last: Iterable[bytes]) -> list[Gap]:
     """The gaps behind any of the reports that leaves its order open."""
     first = min((_index(report) for report in last if report[1] in _OPEN), default=MAX_INT64)
-    return [gap for gap in view.gaps if gap.after >= first]
+    return [gap for gap in view.query_gaps if gap.after >= first]
 
 
 def _with_gaps(view: JournalView, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
@@ -545,6 +552,6 @@ def _with_gaps(view: JournalView, page: Page[R], gaps: Sequence[Gap], query: Rep
             behind = sequences([part for part in parts if part.summary.after >= gap.until], is_end=False)
             return max(before, default=0) == min(behind, default=query.sequence)
 
-        gaps = [gap for gap in set(gaps) if not is_harmless(gap)]
+        gaps = [gap for gap in set(gaps) if gap == view.unnumbered or not is_harmless(gap)]
     page.complete_since = view.complete_since(gaps)
     return page

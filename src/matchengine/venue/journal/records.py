@@ -6,18 +6,22 @@ that have no sequence.  BOOKS has one run for each instrument: for each batch a 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
 from matchengine.exchange.types import MAX_INT64
 
+R = TypeVar("R")
+#: A read that may go through the whole journal, and so pauses before each segment or table.
+Search: TypeAlias = Generator[None, None, R]
+
 REPORTS: Final = 0
 BOOKS: Final = 1
 
-#: The key of the run of rejections, which is no account.
+#: The key of the run of rejections and of all reports of machine level 0, which is no account.
 UNNUMBERED: Final = 2**32
 #: In the place of a key: the records of all runs.
 ANY: Final = -1
@@ -122,6 +126,7 @@ class Summary(msgspec.Struct, array_like=True, gc=False):
 
     ``since`` and ``time`` are the exchange's time at these two indexes.  ``first_order_id`` is that of the first order
     that is entered; ids are 0 if there is none.  ``size`` counts the bytes of records before compression.
+    ``unnumbered`` is the last index, with its time, up to which reports are known to be of machine level 0.
     """
 
     after: int
@@ -134,6 +139,7 @@ class Summary(msgspec.Struct, array_like=True, gc=False):
     first_trade_id: int = 0
     last_trade_id: int = 0
     size: int = 0
+    unnumbered: tuple[int, int] = (0, 0)
 
 
 class Gap(NamedTuple):

@@ -91,6 +91,7 @@ class JournalSegment:
             commands.append(more_commands)
         table.summary.min_time = min(each.summary.min_time for each in segments)
         table.summary.max_time = max(each.summary.max_time for each in segments)
+        table.summary.unnumbered = max(each.summary.unnumbered for each in segments)
         table.summary.size = sum(each.summary.size for each in segments)
         return cls._write(directory, table, heads, b"".join(commands))
 

@@ -40,6 +40,8 @@ class Table:
         summary.size += size
         summary.until = batch.index
         summary.time = time
+        if not batch.level and batch.reports:
+            summary.unnumbered = batch.index, time
         if time > summary.max_time:  # noqa: PLR1730  # a call costs more
             summary.max_time = time
         if time < summary.min_time:  # noqa: PLR1730

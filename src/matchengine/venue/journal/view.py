@@ -59,9 +59,20 @@ class JournalView:
         """All that is not here."""
         return [Gap(0, self.dropped, 0, self.dropped_time), *self.missing] if self.dropped else self.missing
 
+    @property
+    def unnumbered(self) -> Gap:
+        """The entries of machine level 0.  Their reports have no sequence, so no query finds them."""
+        index, time = max(part.summary.unnumbered for part in self.parts)
+        return Gap(0, index, 0, time)
+
+    @property
+    def query_gaps(self) -> Sequence[Gap]:
+        """All that queries do not find."""
+        return [gap, *self.gaps] if (gap := self.unnumbered).until else self.gaps
+
     def complete_since(self, gaps: Sequence[Gap]) -> int:
         """The time from which on nothing is lacking, or 0 if there are no ``gaps``, which are those that matter."""
-        return max(gap.time for gap in self.gaps) + 1 if gaps else 0
+        return max(gap.time for gap in (*self.gaps, *gaps)) + 1 if gaps else 0
 
     @property
     def disk_bytes(self) -> int:

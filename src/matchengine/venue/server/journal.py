@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -16,8 +16,7 @@ from matchengine.venue.server.drop_copy import send_batches
 from matchengine.venue.server.journal_upkeep import JournalUpkeep
 
 if TYPE_CHECKING:
-    from matchengine.venue.journal.view import JournalView
-    from matchengine.venue.server.journal_pages import JournalPages
+    from matchengine.venue.server.journal_pages import JournalPages, ReportReader
     from matchengine.venue.server.subscribers import Subscribers
 
 SERVICE: Final = "matchengine.v1.Journal"
@@ -41,9 +40,7 @@ class JournalService(JournalUpkeep):
         """The last report about each order."""
         return await self._reports(request, queries.orders)
 
-    async def _reports(
-        self, request: pb.ReportQuery, reader: Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Any]
-    ) -> pb.ReportPage:
+    async def _reports(self, request: pb.ReportQuery, reader: ReportReader) -> pb.ReportPage:
         if request.all_accounts and request.account:
             raise InvalidArgumentError(f"account: {request.account}, with all_accounts; give only one of the two")
         index = await self._read_index()

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import groupby
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias, TypeVar
 
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
@@ -15,6 +17,8 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal import queries
+from matchengine.venue.journal.records import Search
+from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import WorkShare
@@ -27,10 +31,10 @@ if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.v1.exchange_pb2 import Report
     from matchengine.venue.exchange_machine import RecordedExchange
-    from matchengine.venue.journal.view import JournalView
 
 P = ParamSpec("P")
 R = TypeVar("R")
+ReportReader: TypeAlias = Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Search[queries.Page[bytes]]]
 
 #: Rows in a page if the request does not say; and at most, which are about 2 MB.
 _USUAL_ROWS: Final = 1000
@@ -39,6 +43,8 @@ _SECOND_NS: Final = 10**9
 #: A token begins with the identity of the cluster, in hexadecimal digits.
 _NO_CLUSTER: Final = b"0" * 16
 _TOKEN_BYTES: Final = 32
+#: After so much processor time, a search lets other queries and the orders have their turn.
+_TURN_S: Final = 0.1
 
 
 def page_limit(limit: int, unit: str) -> int:
@@ -55,13 +61,32 @@ class JournalPages:
         self._exchange = exchange
         self._engine = exchange.engine
         self._share = WorkShare()
+        self._long_search = asyncio.Lock()
 
     async def read(
         self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs
     ) -> R:
         """See :meth:`Journal.read`."""
+        return await self._on_thread(partial(self._exchange.journal.read, reader, *arguments, **options))
+
+    async def _search(
+        self, reader: Callable[Concatenate[JournalView, P], Search[R]], *arguments: P.args, **options: P.kwargs
+    ) -> R:
+        """See :meth:`Journal.search`.  It ends with its caller."""
+        begin = partial(self._exchange.journal.search, reader, *arguments, **options)
+        found = await self._on_thread(lambda: _take_turn(begin()))
+        if found is not None:
+            return found
+        # One at a time, and from the beginning: a search that waits keeps the tables of its view in memory.
+        async with self._long_search:
+            search = begin()
+            while (found := await self._on_thread(partial(_take_turn, search))) is None:
+                pass
+            return found
+
+    async def _on_thread(self, work: Callable[[], R]) -> R:
         try:
-            return await self._share.on_thread(lambda: self._exchange.journal.read(reader, *arguments, **options))
+            return await self._share.on_thread(work)
         except InputError as error:
             raise InvalidArgumentError(str(error)) from None
 
@@ -80,9 +105,7 @@ class JournalPages:
 
     # --- reports and orders ----------------------------------------------------------------
 
-    async def reports(
-        self, request: pb.ReportQuery, reader: Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Any]
-    ) -> pb.ReportPage:
+    async def reports(self, request: pb.ReportQuery, reader: ReportReader) -> pb.ReportPage:
         """The page that ``reader`` finds, which is that of reports or of orders."""
         _check_times(request)
         query = queries.ReportQuery(
@@ -98,7 +121,7 @@ class JournalPages:
             executions=request.executions,
         )
         _, orders, trades = self._engine.totals()
-        found = await self.read(reader, query, self._paging(request.paging), self._exchange.index)
+        found = await self._search(reader, query, self._paging(request.paging), self._exchange.index)
         # Nothing is lacking of an order or a trade that is yet to come.
         if max(query.order_id, query.first_order_id) > orders or query.first_trade_id > trades:
             found.complete_since = 0
@@ -136,7 +159,7 @@ class JournalPages:
         self,
         request: pb.TradeQuery | pb.CandleQuery,
         first_trade_id: int,
-        reader: Callable[..., queries.Page[R]],
+        reader: Callable[..., Search[queries.Page[R]]],
         **options: int,
     ) -> queries.Page[R]:
         _check_times(request)
@@ -149,7 +172,7 @@ class JournalPages:
             first_trade_id=first_trade_id,
         )
         trades = self._engine.totals()[2]
-        found = await self.read(reader, query, self._paging(request.paging), self._exchange.index, **options)
+        found = await self._search(reader, query, self._paging(request.paging), self._exchange.index, **options)
         if first_trade_id > trades:
             found.complete_since = 0
         return found
@@ -183,10 +206,16 @@ class JournalPages:
         return self._node.cluster_id.encode() or _NO_CLUSTER
 
 
+def _take_turn(search: Iterator[R | None]) -> R | None:
+    """The result of a search, or None if it needs another turn."""
+    end = time.thread_time() + _TURN_S
+    return next(found for found in search if found is not None or time.thread_time() >= end)
+
+
 def _check_times(request: pb.ReportQuery | pb.TradeQuery | pb.CandleQuery) -> None:
-    for field, time in (("from_time", request.from_time), ("to_time", request.to_time)):
-        if time < 0:
-            raise InvalidArgumentError(f"{field}: {time} is below 0; times are nanoseconds since the epoch")
+    for field, value in (("from_time", request.from_time), ("to_time", request.to_time)):
+        if value < 0:
+            raise InvalidArgumentError(f"{field}: {value} is below 0; times are nanoseconds since the epoch")
     if 0 < request.to_time < request.from_time:
         raise InvalidArgumentError(f"to_time: {request.to_time} is before from_time, {request.from_time}")
 
