@@ -39,6 +39,7 @@ class Market:
         for node in self.nodes:
             entry = Entry(self.index, 1, data=packed, appended_at=1_000 * self.index, level=NEWEST_LEVEL)
             node.machine.inner.apply([entry])
+            node.machine.inner.journal.reach(self.index)
             node.engine.log.index = self.index
 
     def send(self, *commands):

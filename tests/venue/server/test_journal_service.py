@@ -309,6 +309,7 @@ async def test_an_earlier_order_is_not_taken_for_its_namesake_in_a_missing_range
     node = exchange.nodes.pop()
     trade(exchange, 1, 100)
     exchange.restore(node)
+    lagging.keeper.lost = lagging.journal.view.missing  # otherwise the reader waits for the repair
     async with serving(node, exchange_services), ExchangeReader(node.served_at) as reader:
         told = await reader.order(cl_ord_id=1)
         assert (told.ord_status, told.known_since) == ("", 3_001)
