@@ -112,7 +112,7 @@ def test_daily_statistics_begin_with_the_day_of_a_time_zone(command):
     assert out.splitlines()[1].startswith("2026-12-22T14:03:00.000000000Z,1.0,,,,7,2,")
 
 
-def test_what_is_no_longer_kept_fails_the_command(command):
+def test_what_is_no_longer_kept_is_told_and_fails_no_script(command):
     pages = {b"": TradePage(trades=[pb.Trade(trade_id=9, price="10.10", quantity="5")], complete_since=T)}
     assert command("trades ACME --from 2026-12-01 --csv", pages)[:3] == (
         1,
@@ -129,7 +129,7 @@ def test_a_sequence_that_is_no_longer_kept_fails_the_command(command, monkeypatc
 
     monkeypatch.setattr(ExchangeReader, "executions", executions)
     code, out, err, _ = command("executions --from 3", {})
-    assert (code, "5 @ 10.10" in out, err) == (1, True, f"matchengine: reports 3 to 7 of account 1: {SENTENCE}")
+    assert (code, "5 @ 10.10" in out, err) == (0, True, f"matchengine: reports 3 to 7 of account 1: {SENTENCE}")
 
 
 def test_an_order_that_has_ended_is_shown_from_its_last_report(command, monkeypatch):

@@ -10,7 +10,7 @@ from cyclopts import App, Parameter
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, missing_package
-from matchengine.cli.options import Json, Tls, whole
+from matchengine.cli.options import Flag, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import RefusedError
 from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, day, read_credentials
@@ -26,7 +26,6 @@ _DIRECTORY: Final = Path("certs")
 
 Directory: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Directory of the authority.")]
 Days: TypeAlias = Annotated[int, whole(1, 36500), Parameter(help="How long the certificate is good.")]
-Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 
 app = App(name="cert", help="Make and check the certificates for `--tls`.", result_action="return_value")
 

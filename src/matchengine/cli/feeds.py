@@ -15,13 +15,12 @@ from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Json, Tls, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, whole
 from matchengine.cli.past import (
     AllAccounts,
     ClientId,
-    Cluster,
+    ClusterId,
     Csv,
-    Flag,
     From,
     Last,
     OrderId,
@@ -145,7 +144,7 @@ def trades(
     last: Last = None,
     candles: Annotated[str, Parameter(show_default=False)] = "",
     origin: OptionalTime = None,
-    cluster: Cluster = "",
+    cluster: ClusterId = "",
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,

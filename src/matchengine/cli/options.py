@@ -37,6 +37,7 @@ WebKeys: TypeAlias = Annotated[
         env_var="MATCHENGINE_WEB_KEYS", help="File with the keys of web clients, as `matchengine access key` adds them."
     ),
 ]
+Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]
 
 

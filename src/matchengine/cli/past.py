@@ -1,7 +1,8 @@
 """``matchengine executions`` and ``parties``, and what ``orders`` and ``trades`` print from the journal.
 
 Rules of this file.  Each page is printed before the next is read.  If rows are no longer kept, the command says from
-when on the journal is complete, and its exit code is not 0.
+when on the journal is complete.  Its exit code is then 1, unless it reads by sequence: scripts poll an account that way,
+whose first reports are gone sooner or later.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from matchengine.cli.options import (
     DEFAULT_ADDRESSES,
     Account,
     Addresses,
+    Flag,
     Json,
     OptionalOrderName,
     Tls,
@@ -38,7 +40,6 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalErr
 
 PrintRows: TypeAlias = Callable[[Sequence[Any]], None]
 
-Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 Csv: TypeAlias = Annotated[
     Flag, Parameter(help="Print CSV. An apostrophe precedes a text that a spreadsheet would execute or change.")
 ]
@@ -60,7 +61,7 @@ OrderId: TypeAlias = Annotated[
 AllAccounts: TypeAlias = Annotated[
     Flag, Parameter(help="In the place of `--account`. With certificates, this is for administrators.")
 ]
-Cluster: TypeAlias = Annotated[
+ClusterId: TypeAlias = Annotated[
     str,
     Parameter(
         help="Refuse any cluster but the one with this identity, such as a restored one, whose sequences differ.",
@@ -80,7 +81,7 @@ def executions(
     all_: Annotated[Flag, Parameter(name="--all")] = False,
     account: Account = 1,
     all_accounts: AllAccounts = False,
-    cluster: Cluster = "",
+    cluster: ClusterId = "",
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
@@ -91,7 +92,8 @@ def executions(
     Example: `matchengine executions --account 7 --from 2026-12-22 --to 2026-12-23`
 
     Each line begins with the report's sequence, its number among those of the account. With `--json`, each line is a
-    page. Exit code 1 if some reports are no longer kept.
+    page. The command says so if some reports are no longer kept. Its exit code is then 1 if it has a condition, such
+    as a time, or prints all as CSV.
 
     Parameters
     ----------
@@ -129,26 +131,25 @@ def executions(
                     **bounds,
                 )
                 return await print_pages(pages, print_page, "older reports")
-            return await _print_by_sequence(reader, first, print_page, all_reports=all_)
+            await _print_by_sequence(reader, first, print_page, all_reports=all_)
+            return Exit.OK
 
     return run(read())
 
 
 async def _print_by_sequence(
     reader: ExchangeReader, first: int, print_page: Callable[[Any], None], *, all_reports: bool
-) -> Exit:
+) -> None:
     """Nodes without a journal serve this as well."""
-    code, more = Exit.OK, True
+    more = True
     while more:
         page = await reader.executions(first=first, all_reports=all_reports)
         if page.known_from:
             what = f"reports {first} to {page.known_from - 1} of account {reader.account}"
             complain(no_longer_kept(what, page.complete_since))
-            code = Exit.FAILED
         print_page(page)
         sys.stdout.flush()
         first, more = page.next, page.more
-    return code
 
 
 def _print_lines(reports: Sequence[pb.Report], *, has_accounts: bool) -> None:
