@@ -36,9 +36,10 @@ async def trades(at, *fields):
     (acknowledged,) = await at.hear(1, (750, 58))
     if acknowledged != "AQ: 0":
         return acknowledged
-    found = []
+    found, total = [], at.alice.messages[-1].get(748)
     while at.alice.messages[-1].get(912) != "Y":
         found += await at.hear(1, (32,))
+    assert {each.get(748) for each in at.alice.messages[-len(found) :]} == {total} == {str(len(found))}
     return " ".join(each.removeprefix("AE: ") for each in found)
 
 
@@ -68,12 +69,13 @@ async def test_an_order_that_has_ended_is_found_by_each_of_its_ids(desk):
         await at.hear(2)
         await at.sell(3)
         at.send("F", "c", {41: "second"})
-        await at.hear(2)
+        at.send("H", "c")
+        assert (await at.hear(3, (37, *STATE)))[-1] == "1 I 4 c 8 3 0"
         await move(at)
-        for name, order_id in (("first", None), ("second", "NONE"), ("c", 1), (None, 1)):
+        for name, order_id in (("first", None), ("second", "NONE"), ("c", 1), (None, 1), ("first", "?"), ("first", 9)):
             at.send("H", name, {37: order_id})
-        told = await at.hear(4, (37, *STATE, 6))
-        assert told == [f"1 I 4 {name} 8 3 0 50" for name in ("first", "second", "c", "second")]
+        told = await at.hear(6, (37, *STATE, 6))
+        assert told == [f"1 I 4 {name} 8 3 0 50" for name in ("first", "second", "c", "second", "first", "first")]
         # The second order is another account's.
         for fields in ({37: 2}, {37: 99}, {37: "x"}, {}):
             at.send("H", None, fields)
@@ -120,9 +122,10 @@ async def test_trades_wait_for_a_client_that_does_not_read_and_its_orders_do_not
         for _ in range(5):
             await at.sell(1)
         await at.hear(5)
-        monkeypatch.setattr(FixLink, "until_read", lambda _: asyncio.Event().wait())
+        reads = [asyncio.sleep(0)]
+        monkeypatch.setattr(FixLink, "until_read", lambda _: reads.pop() if reads else asyncio.Event().wait())
         at.alice.send("AD", (568, "all"), (569, 0))
-        assert await at.hear(2, (748, 912)) == ["AQ:", "AE: N"]
+        assert await at.hear(2, (748, 912)) == ["AQ: 5", "AE: 5 N"]
         at.send("F", "c", {41: "x"})
         assert await at.hear(1, (150,)) == ["4"]
         await log_on(at.alice)
@@ -144,10 +147,10 @@ async def test_what_is_beyond_the_retention_is_never_called_unknown(desk, exchan
         at.send("H", None, {37: 1})
         at.send("F", "c", {41: "filled"})
         at.send("G", "y", {41: "filled"})
-        assert [each.partition(GONE)[0] for each in await at.hear(4, (58,))] == [
+        assert [each.partition(GONE)[0] for each in await at.hear(4, (102, 58))] == [
             "j: order filled",
             "j: order 1",
-            *["j: the order is not open; order filled"] * 2,
+            *["9: 99 the order is not open; order filled"] * 2,
         ]
         assert (await trades(at)).startswith(f"AQ: 2 executions of account 1{GONE}")
         await at.sell(1, 40)

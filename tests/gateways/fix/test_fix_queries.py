@@ -94,7 +94,7 @@ async def test_trades(asking):
         asker.alice.send("AD", (568, "none"), (569, 1), (11, "other"))
         assert await asker.hear(3, 568, 748, 750, 912, 17, 32, 31, 11, 58) == [
             "AQ all 1 0",
-            f"AE all Y {exec_id} 0.3 1.00 bid",
+            f"AE all 1 Y {exec_id} 0.3 1.00 bid",
             "AQ none 0 1",
         ]
 

@@ -136,10 +136,9 @@ class MessageExecutor:
             try:
                 order = await self._as_heard(await self._order(name), is_caught_up=is_caught_up)
             except GapError as error:
-                # An OrderCancelReject has to have an OrdStatus.
+                # The client waits for an OrderCancelReject, which then does not give "unknown order" as its reason.
                 if message.type != "D":
-                    why = "the order is not open" if reason == reports.UNKNOWN_ORDER else reason
-                    return reports.refusal(message, f"{why}; {error}")
+                    reason = f"{'the order is not open' if reason == reports.UNKNOWN_ORDER else reason}; {error}"
         if message.type != "D":
             return reports.rejected_change(message, order, reason, feed.account)
         is_namesake = order is not None and client_id(order) == name and (is_open(order) or reason == reports.DUPLICATE)
@@ -170,15 +169,34 @@ class MessageExecutor:
         self._feed.send(reports.refusal(message, text))
 
     async def _answer_status_request(self, message: Message) -> None:
+        name, order_id = message.get(11), 0
         try:
-            key = id_in(message, 37, "OrderID") or message.get(11)
+            order_id = id_in(message, 37, "OrderID")
         except ValueError as error:
-            await self._refuse(message, str(error))
-            return
-        if key:
-            await self._report_status(message, await self._order(key))
+            # Clients that have not heard of the order yet fill the field with words of their own.
+            if not name:
+                await self._refuse(message, str(error))
+                return
+        if name or order_id:
+            await self._report_status(message, await self._order_asked_for(order_id, name))
         else:
             await self._refuse(message, "ClOrdID(11) is missing, and so is OrderID(37)")
+
+    async def _order_asked_for(self, order_id: int, name: str) -> pb.OrderResponse:
+        """The order with the OrderID, or else with the ClOrdID, which may be that of the request to cancel it."""
+        gap = None
+        for key in filter(None, (order_id, name)):
+            try:
+                if (order := await self._order(key)).order_id:
+                    return order
+            except GapError as error:
+                gap = gap or error
+        await self._feed.catch_up()
+        if name in self._feed.canceled:
+            return await self._order(self._feed.canceled[name])
+        if gap is not None:
+            raise gap
+        return pb.OrderResponse()
 
     async def _cancel_all(self, request: FixRequest) -> None:
         assert request.command is not None

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import Final, NamedTuple
@@ -31,6 +32,8 @@ logger = logging.getLogger(__name__)
 
 #: How long an answer waits for the reports before it.
 _ORDERLY_S: Final = 5.0
+#: So many of a session's last requests to cancel are known by their own ClOrdIDs.
+_MOST_CANCELED: Final = 4_000
 
 
 class _LostReports(NamedTuple):
@@ -68,6 +71,8 @@ class ReportFeed:
         self._on_change = on_change
         self.orders = OrderTracker()
         self.pending = PendingRequests()
+        #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
+        self.canceled = OrderedDict[str, int]()
         #: The request before whose first report the feed waits.
         self._held_by: FixRequest | None = None
         self._has_moved = asyncio.Event()
@@ -187,6 +192,9 @@ class ReportFeed:
             message = request.message
             if message.type == "F":
                 names = f"{message.get(11)}\x0141={name}"
+                self.canceled[message.get(11)] = report.order_id
+                if len(self.canceled) > _MOST_CANCELED:
+                    self.canceled.popitem(last=False)
             elif message.type == "D" and message.values[54] in SHORT_SIDES:
                 report.side = int(message.values[54])
         return reports.execution_report(report, names, self.account)

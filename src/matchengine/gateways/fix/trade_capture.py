@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
 from typing import Final
 
 from matchengine.errors import GapError
@@ -13,6 +12,7 @@ from matchengine.gateways.fix.orders import SIDES, id_in
 from matchengine.gateways.fix.reports import ABSOLUTE, Body, OutgoingMessage, exec_id, flag, refusal
 from matchengine.gateways.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.arguments import ReportArguments
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -57,27 +57,42 @@ class TradeCapture:
         self.is_done = False
 
     async def answers(self) -> AsyncGenerator[list[OutgoingMessage]]:
-        """The acknowledgement and the reports, in parts of which each is read when it is needed."""
+        """The acknowledgement and the reports, in parts of which each is read when it is needed.
+
+        Every answer has the number of fills, so more than a page of them are read twice.  The first part is then empty.
+        """
         is_acknowledged = False
-        #: The last fill waits, because its report says whether another one follows.
-        fills: list[pb.Report] = []
         try:
-            async with aclosing(self._reader.pages(self._reader.past_reports, **self._query)) as pages:
-                async for page in pages:
-                    fills += filter(self._is_meant, page.reports)
-                    is_past_trade = self._trade_id and page.reports and page.reports[-1].trade_id > self._trade_id
-                    self.is_done = bool(is_past_trade) or not page.more
-                    answers = [] if is_acknowledged else [self._acknowledgement(len(fills), page.complete_since)]
-                    is_acknowledged = True
-                    answers += map(self._report, fills[:-1])
-                    fills = fills[-1:]
-                    if self.is_done:
-                        yield answers + [self._report(fill, is_last=True) for fill in fills]
-                        return
-                    yield answers
+            # Later fills are left out, or the count of a busy account would never end.
+            last = await self._reader.last_report()
+            first = await self._reader.past_reports(**self._query)
+            if self._goes_on(first, last):
+                yield []
+            total = sum([len(fills) async for fills in self._fills(first, last)])
+            answers, left = [self._acknowledgement(total, first.complete_since)], total
+            async for fills in self._fills(first, last):
+                for fill in fills:
+                    left -= 1
+                    answers.append(self._report(fill, total, is_last=not left))
+                is_acknowledged, self.is_done = True, not left
+                yield answers
+                if self.is_done:
+                    return
+                answers = []
         except GapError as error:
             self.is_done = True
             yield [refusal(self.request, str(error)) if is_acknowledged else self._ack([*_REJECTED, (58, str(error))])]
+
+    async def _fills(self, page: ReportPage, last: int) -> AsyncGenerator[list[pb.Report]]:
+        """Those that are meant, from a page on and up to the sequence ``last``."""
+        while True:
+            yield [fill for fill in page.reports if fill.sequence <= last and self._is_meant(fill)]
+            if not self._goes_on(page, last):
+                return
+            page = await self._reader.past_reports(**self._query | ReportArguments(after=page.next))
+
+    def _goes_on(self, page: ReportPage, last: int) -> bool:
+        return page.more and page.reports[-1].sequence < last and not 0 < self._trade_id < page.reports[-1].trade_id
 
     def _is_meant(self, fill: pb.Report) -> bool:
         """Whether a fill has what the journal cannot choose by."""
@@ -86,10 +101,8 @@ class TradeCapture:
         has_ids = all(request.get(tag) == exec_id(fill) for tag in _EXEC_IDS if request.get(tag))
         return has_side and has_ids and self._trade_id in (0, fill.trade_id)
 
-    def _acknowledgement(self, count: int, complete_since: int) -> OutgoingMessage:
-        """The answer before the first page, which has ``count`` fills."""
-        body: Body = [(748, count)] if self.is_done else []
-        body += _COMPLETED if self.is_done and not count else _ACCEPTED
+    def _acknowledgement(self, total: int, complete_since: int) -> OutgoingMessage:
+        body: Body = [(748, total), *(_ACCEPTED if total else _COMPLETED)]
         if complete_since:
             body.append((58, str(no_longer_kept("earlier trades", complete_since))))
         return self._ack(body)
@@ -97,12 +110,12 @@ class TradeCapture:
     def _ack(self, body: Body) -> OutgoingMessage:
         return OutgoingMessage(_ACK, [(568, self.request.get(568)), (569, self.request.get(569)), *body])
 
-    def _report(self, fill: pb.Report, *, is_last: bool = False) -> OutgoingMessage:
+    def _report(self, fill: pb.Report, total: int, *, is_last: bool) -> OutgoingMessage:
         """A TradeCaptureReport, with the ids that the ExecutionReport of the fill has."""
         name, when = exec_id(fill), format_time(fill.exchange_time)
-        body: Body = [(568, self.request.get(568)), (912, flag(is_last)), (571, name), (150, fill.exec_type)]
-        body += [(17, name), (527, fill.trade_id), (880, fill.trade_id), (570, "Y"), (55, fill.symbol)]
-        body += [(32, fill.last_qty), (31, fill.last_px), (75, when[:8]), (60, when)]
+        body: Body = [(568, self.request.get(568)), (748, total), (912, flag(is_last)), (571, name)]
+        body += [(150, fill.exec_type), (17, name), (527, fill.trade_id), (880, fill.trade_id), (570, "Y")]
+        body += [(55, fill.symbol), (32, fill.last_qty), (31, fill.last_px), (75, when[:8]), (60, when)]
         body += [(552, 1), (54, fill.side), (37, fill.order_id), (11, client_id(fill)), (1, self._account)]
         return OutgoingMessage(_REPORT, [*body, (12, fill.fee), (13, ABSOLUTE)] if fill.fee else body)
 
