@@ -15,7 +15,7 @@ from matchengine.exchange.decimals import format_avg_px
 from matchengine.exchange.full_reports import FullReport, count_full_reports, unpack_full_report, unpack_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.typed_records import ReportRow, add_full_reports, full_rows
+from matchengine.venue.typed_records import ReportRow, add_reports, full_rows
 
 ACME = Instrument(1, "ACME", 2, 1, 5, 2)
 FILL = FullReport(
@@ -28,7 +28,7 @@ FILL = FullReport(
 
 def message(report):
     page = pb.ReportsResponse()
-    add_full_reports(page.reports, report.pack(), [ACME])
+    add_reports(page.reports, full_rows(report.pack(), [ACME]))
     assert [row.message() for row in full_rows(report.pack(), [ACME])] == list(page.reports)
     return page.reports[0]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
 from itertools import compress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -137,52 +138,22 @@ _ROW_FIELDS: Final = ReportRow.__struct_fields__
 AnyReport: TypeAlias = ReportRow | pb.Report
 
 
-class _Decimals(dict[int, str]):
-    """The decimal strings of ticks or lots, each of which is made when it is first needed."""
-
-    def __init__(self, step: int, decimals: int) -> None:
-        self._step = step
-        self._decimals = decimals
-
-    def __missing__(self, steps: int) -> str:
-        self[steps] = text = format_units(steps * self._step, self._decimals)
-        return text
+#: The reports of one time have few prices and quantities.
+_decimal: Final = lru_cache(maxsize=4096)(format_units)
 
 
-#: The end of a mass cancellation may have none.
-_NO_INSTRUMENT: Final[tuple[str, Mapping[int, str], Mapping[int, str]]] = ("", {}, {})
-
-
-def report_rows(
-    parts: Iterable[pb.PackedReports.Part], instruments: Iterable[Instrument], texts: Mapping[int, str]
-) -> list[ReportRow]:
-    """Packed reports of an account's feed, translated; LookupError if an instrument or a text is missing."""
-    rows = []
-    known = {
-        each.number: (
-            each.symbol,
-            _Decimals(each.tick_size, each.price_decimals),
-            _Decimals(each.lot_size, each.quantity_decimals),
-        )
-        for each in instruments
-    }
-    for part in parts:
-        time, index = part.exchange_time, part.index
+def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> list[ReportRow]:
+    """The reports in the ``parts`` that nodes without a journal send; LookupError if a text or a place is missing."""
+    known, texts, rows = {each.number: each for each in instruments}, dict(packed.texts), []
+    for part in packed.parts:
+        index, time = part.index, part.exchange_time
         for each in unpack_reports(part.records):
-            symbol, prices, quantities = known.get(each.instrument, _NO_INSTRUMENT)
-            name, orig, reason = each.cl_ord_id, each.orig_cl_ord_id, each.reason
-            if each.exec_type == _ALL_CANCELED:
-                price = last_px = last_qty = leaves_qty = cum_qty = ""
-            else:
-                price = prices[each.price] if each.price else ""
-                leaves_qty, cum_qty = quantities[each.leaves_qty], quantities[each.cum_qty]
-                last_px, last_qty = (prices[each.last_px], quantities[each.last_qty]) if each.last_qty else ("", "")
-            text, orig_text = (texts[name], texts[orig]) if name >= FIRST_TEXT or orig >= FIRST_TEXT else ("", "")
-            rows.append(ReportRow(
-                chr(each.exec_type), chr(each.ord_status), each.side, reason_name(reason) if reason else "", symbol,
-                each.account, each.order_id, name, orig, text, orig_text, each.trade_id, price, last_px, last_qty,
-                leaves_qty, cum_qty, time, index, each.command,
-            ))  # fmt: skip
+            report = FullReport(*msgspec.structs.astuple(each), index=index, exchange_time=time)
+            rows.append(row := full_row(report, _instrument_of(report, known)))
+            if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
+                row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]
+    for place, position in packed.positions.items():
+        rows[place].position = position
     return rows
 
 
@@ -192,11 +163,9 @@ def full_rows(records: bytes | memoryview, instruments: Iterable[Instrument]) ->
     return [full_row(report, _instrument_of(report, known)) for report in unpack_full_reports(records)]
 
 
-def add_full_reports(
-    reports: RepeatedCompositeFieldContainer[pb.Report], records: bytes | memoryview, instruments: Iterable[Instrument]
-) -> None:
-    """Add packed full reports to a field of a message; the errors are those of :func:`full_rows`."""
-    for row in full_rows(records, instruments):
+def add_reports(reports: RepeatedCompositeFieldContainer[pb.Report], rows: Iterable[ReportRow]) -> None:
+    """Add rows to a field of a message."""
+    for row in rows:
         reports.add(**_set_fields(row))
 
 
@@ -210,18 +179,17 @@ def _instrument_of(report: FullReport, known: Mapping[int, Instrument]) -> Instr
 def full_row(report: FullReport, instrument: Instrument | None) -> ReportRow:
     """One full report, translated.  Without an instrument, it has no prices and no quantities."""
     name, orig, text, orig_text = report.cl_ord_id, report.orig_cl_ord_id, report.text_id, report.orig_text_id
-    if name >= FIRST_TEXT or orig >= FIRST_TEXT:
+    if orig and (name >= FIRST_TEXT or orig >= FIRST_TEXT):
         text, orig_text = text or _decimal_id(name), orig_text or _decimal_id(orig)
+    reason = reason_name(report.reason) if report.reason else ""
     row = ReportRow(
-        chr(report.exec_type), chr(report.ord_status), report.side, reason_name(report.reason), "", report.account,
-        report.order_id, name, orig, text, orig_text, report.trade_id, "", "", "", "", "", report.exchange_time,
-        report.index, report.command, 0, report.sequence, "", "", report.entry_time, "", "", "", report.liquidity,
-        report.ord_type, wire_time_in_force(report.time_in_force) if report.ord_type else 0,
+        chr(report.exec_type), chr(report.ord_status), report.side, reason, instrument.symbol if instrument else "",
+        report.account, report.order_id, name, orig, text, orig_text, report.trade_id, "", "", "", "", "",
+        report.exchange_time, report.index, report.command, 0, report.sequence, "", "", report.entry_time, "", "", "",
+        report.liquidity, report.ord_type, wire_time_in_force(report.time_in_force) if report.ord_type else 0,
     )  # fmt: skip
     if report.flags:
         row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
-    if instrument is not None:
-        row.symbol = instrument.symbol
     if report.exec_type == _ALL_CANCELED:
         row.canceled_orders = report.cum_qty
     elif instrument is not None:
@@ -243,15 +211,15 @@ def _decimal_id(number: int) -> str:
 def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
     tick, price_decimals = instrument.tick_size, instrument.price_decimals
     lot, quantity_decimals = instrument.lot_size, instrument.quantity_decimals
-    row.leaves_qty = format_units(report.leaves_qty * lot, quantity_decimals)
-    row.cum_qty = format_units(report.cum_qty * lot, quantity_decimals)
+    row.leaves_qty = _decimal(report.leaves_qty * lot, quantity_decimals)
+    row.cum_qty = _decimal(report.cum_qty * lot, quantity_decimals)
     if report.order_qty:
-        row.order_qty = format_units(report.order_qty * lot, quantity_decimals)
+        row.order_qty = _decimal(report.order_qty * lot, quantity_decimals)
     if report.price:
-        row.price = format_units(report.price * tick, price_decimals)
+        row.price = _decimal(report.price * tick, price_decimals)
     if report.last_qty:
-        row.last_px = format_units(report.last_px * tick, price_decimals)
-        row.last_qty = format_units(report.last_qty * lot, quantity_decimals)
+        row.last_px = _decimal(report.last_px * tick, price_decimals)
+        row.last_qty = _decimal(report.last_qty * lot, quantity_decimals)
     if report.cum_notional is not None and report.cum_qty:
         row.cum_notional = format_amount(instrument, report.cum_notional)
         row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)
@@ -287,7 +255,7 @@ def reason_name(reason: int) -> str:
 
 
 def fill_in_report(typed: pb.Report, report: ReportRecord, names: ReportNames) -> None:
-    """Translate a report into an empty message.  A price or a last quantity of 0 means that there is none."""
+    """Translate a report of an answer into an empty message, which is quicker than by way of a row."""
     typed.exec_type = chr(report.exec_type)
     typed.ord_status = chr(report.ord_status)
     typed.side = report.side  # type: ignore[assignment]

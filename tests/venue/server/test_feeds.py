@@ -109,6 +109,21 @@ async def test_each_fill_tells_the_position_behind_it_at_every_node(market):
         assert fills(await take(reader.reports(after=0), 6)) == told
 
 
+async def test_a_stream_that_resumes_begins_with_the_positions_at_its_sequence(market):
+    async with market(account=2) as (exchange, reader):
+        exchange.put(pack_instrument("BETA", "0.01", "1"))
+        for number in (1, 2):
+            exchange.put(rules_batch((Rule.POSITIONS, 1), instrument=number))
+        trade(exchange, Side.BUY, 3, instrument=2)
+        trade(exchange, Side.BUY, 50)
+        exchange.restore()
+        trade(exchange, Side.SELL, 70)
+        trade(exchange, Side.BUY, 5)
+        for after, told in ((0, (4, "50")), (4, (4, "50")), (6, (6, "-20")), (8, (8, "-15"))):
+            (first,) = await take(reader.report_batches(after=after), 1)
+            assert (first.sequence, *(each.quantity for each in first.positions)) == (*told, "3")
+
+
 async def test_the_end_of_a_mass_cancellation_is_not_an_order(market):
     async with market() as (exchange, reader), aclosing(reader.follow_orders()) as orders:
         exchange.send(order(1, Side.BUY, 5, 10_000), order(2, Side.BUY, 5, 10_000))

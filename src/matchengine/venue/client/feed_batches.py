@@ -10,19 +10,18 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from functools import cached_property, lru_cache
 
-from matchengine.exchange.codec import REPORT_BYTES, unpack_reports
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import (
     AnyReport,
-    ReportNames,
+    ReportRow,
     TradeRow,
-    add_full_reports,
-    fill_in_report,
+    add_reports,
+    brief_rows,
     full_rows,
-    report_rows,
     trade_rows,
 )
 
@@ -81,43 +80,22 @@ class ReportBatch:
         """The reports, the oldest first."""
         response = self._response
         if response.HasField("packed"):
-            try:
-                _add_reports(response, response.packed)
-            except (ValueError, LookupError) as error:
-                raise ValueError(f"packed: the reports do not fit their texts and positions: {error!r}") from error
+            add_reports(response.reports, self._unpack())
             response.ClearField("packed")
         return response.reports
 
     def rows(self) -> Sequence[AnyReport]:
         """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
         typed = self._response.reports
-        if not self._response.HasField("packed"):
-            return typed
+        return [*typed, *self._unpack()] if self._response.HasField("packed") else typed
+
+    def _unpack(self) -> list[ReportRow]:
         packed = self._response.packed
         try:
             instruments = map(instrument_of, packed.instruments)
-            if full := packed.full:
-                return [*typed, *full_rows(full, instruments)]
-            return [*typed, *report_rows(packed.parts, instruments, _texts(packed))]
+            return brief_rows(packed, instruments) if packed.parts else full_rows(packed.full, instruments)
         except (ValueError, LookupError) as error:
             raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
-
-
-def _add_reports(response: pb.ReportsResponse, packed: pb.PackedReports) -> None:
-    instruments, texts = {each.instrument: instrument_of(each) for each in packed.instruments}, _texts(packed)
-    names, add = ReportNames(instruments.get, lambda _account, number: texts[number]), response.reports.add
-    add_full_reports(response.reports, packed.full, instruments.values())
-    for part in packed.parts:
-        index, time = part.index, part.exchange_time
-        for report in unpack_reports(part.records):
-            fill_in_report(add(index=index, exchange_time=time), report, names)
-    for place, position in packed.positions.items():
-        response.reports[place].position = position
-
-
-def _texts(packed: pb.PackedReports) -> dict[int, str]:
-    texts = packed.texts
-    return {number: texts[number] for number in texts}
 
 
 def instrument_of(definition: pb.Instrument) -> Instrument:

@@ -6,15 +6,26 @@ the sequence that the engine had before the call, which is above the subscriber'
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.layout import MAX_INSTRUMENTS
+from matchengine.exchange.types import ExecType, Side
 from matchengine.venue.journal import cursors
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.journal.queries import MAX_SCAN_BYTES
+from matchengine.venue.journal.records import Match
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.venue.journal.records import Step
     from matchengine.venue.journal.view import JournalView
+
+#: Bought less sold, by the number of the instrument.
+Lots: TypeAlias = dict[int, int]
+
+_STEP_BYTES: Final = 256 * 1024
 
 
 class FeedGap(NamedTuple):
@@ -32,6 +43,31 @@ def next_reports(
     if step is None or (step.records and step.previous == sequence):
         return step
     return _gap(view, step.previous if step.records else last)
+
+
+def earlier_positions(view: JournalView, account: int, sequence: int, last: int, held: Lots) -> Lots | None:
+    """The positions of an account at ``sequence``, given those that it has ``held`` at ``last``.
+
+    None if the reports between the two are lacking, or too many to look through while a subscriber waits.
+    """
+    found, wanted = dict(held), bytearray(MAX_INSTRUMENTS + 1)
+    for number in held:
+        wanted[number] = 1
+    for _ in range(MAX_SCAN_BYTES // _STEP_BYTES):
+        step = cursors.reports_after(view, account, sequence, _STEP_BYTES)
+        if step is None or not step.records or step.previous != sequence:
+            return None
+        fills = loops.select(step.records, Match(key=account, exec_type=ExecType.TRADE, instruments=bytes(wanted)))
+        # The first booked fill in an instrument tells what was held before it.
+        for fill in unpack_full_reports(fills):
+            if wanted[fill.instrument] and fill.position is not None:
+                found[fill.instrument] = fill.position - (fill.last_qty if fill.side == Side.BUY else -fill.last_qty)
+                wanted[fill.instrument] = 0
+                if 1 not in wanted:
+                    return found
+        if (sequence := step.sequence) >= last:
+            return found
+    return None
 
 
 def next_steps(

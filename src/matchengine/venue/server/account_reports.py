@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -10,13 +11,13 @@ from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
 from matchengine.exchange.types import Rule
-from matchengine.venue.feeds.feeds import FeedGap, next_reports
+from matchengine.venue.feeds.feeds import FeedGap, Lots, earlier_positions, next_reports
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import Step
 from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.subscribers import UPDATES_PER_SLICE, Feed, FeedKind, Subscribers
-from matchengine.venue.typed_records import add_full_reports, full_row
+from matchengine.venue.typed_records import add_reports, full_row, full_rows
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -77,20 +78,26 @@ class AccountReports:
         self.share = subscribers.share if self.is_late else subscribers.traders_share
         is_packed = self._is_full or (self._is_packed and unread >= self._least_packed)
         found, max_bytes, last = None, self._max_bytes(is_packed=is_packed), self.sequence + unread
+        held: Lots | None = self._held() if unread == 0 or not self.has_begun else None
         if unread > 0:
             found = await subscribers.read(self.share, next_reports, self._account, self.sequence, last, max_bytes)
-        # After the wait, in which the journal may have got reports from behind a revocation.
+        if isinstance(found, FeedGap):
+            self.sequence, held, last = found.sequence, self._held(), subscribers.sequence_of(self.feed)
+        if held and self.sequence < last:
+            read = partial(subscribers.exchange.journal.read, earlier_positions)
+            held = await self.share.on_thread(partial(read, self._account, self.sequence, last, held))
+            await subscribers.readable()
+        # After the waits, in which the journal may have got reports from behind a revocation.
         self.require_grant()
         if unread < 0:
             return []
         responses, self.filled = [], 1 / UPDATES_PER_SLICE
         with self.share.working():
             if isinstance(found, FeedGap):
-                self.sequence = found.sequence
-                responses.append(response := self._stand(new_response()))
+                responses.append(response := self._stand(new_response(), held or {}))
                 response.gap, response.complete_since = True, found.complete_since
-            elif found is None or not self.has_begun:
-                responses.append(self._stand(new_response()))
+            elif held is not None:
+                responses.append(self._stand(new_response(), held))
             if isinstance(found, Step):
                 responses.append(response := new_response())
                 self._add(response, found.records, is_packed=is_packed)
@@ -105,22 +112,26 @@ class AccountReports:
         # Python takes steps for each of these.
         return UPDATES_PER_SLICE * MIN_FULL_BYTES * (2 if is_packed else 1)
 
-    def _stand(self, response: pb.ReportsResponse) -> pb.ReportsResponse:
-        """Publish the client's sequence, and the positions of now."""
+    def _held(self) -> Lots:
+        """The account's positions of now, in the instruments that book them."""
         engine = self._subscribers.engine
+        booking = (each.number for each in engine.instruments if engine.rule(each.number, Rule.POSITIONS))
+        positions = ((number, engine.position(self._account, number)) for number in booking)
+        return {number: held.bought - held.sold for number, held in positions if held is not None}
+
+    def _stand(self, response: pb.ReportsResponse, held: Lots) -> pb.ReportsResponse:
+        """Publish the client's sequence, and the positions there."""
         response.sequence = self.sequence
-        for instrument in engine.instruments:
-            number = instrument.number
-            if engine.rule(number, Rule.POSITIONS) and (held := engine.position(self._account, number)) is not None:
-                lots = held.bought - held.sold
-                response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
+        for number, lots in held.items():
+            instrument = self._subscribers.engine.instruments[number - 1]
+            response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
         return response
 
     def _add(self, response: pb.ReportsResponse, records: bytes, *, is_packed: bool) -> None:
         engine = self._subscribers.engine
         instruments = _instruments_in(engine, records)
         if not is_packed:
-            add_full_reports(response.reports, records, instruments)
+            add_reports(response.reports, full_rows(records, instruments))
             return
         response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
         if self._is_full:

@@ -22,7 +22,7 @@ from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import WorkShare
-from matchengine.venue.typed_records import add_full_reports, add_trades, trade_rows
+from matchengine.venue.typed_records import add_reports, add_trades, full_rows, trade_rows
 
 if TYPE_CHECKING:
     from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
@@ -93,7 +93,7 @@ class JournalPages:
     async def add_reports(self, reports: RepeatedCompositeFieldContainer[Report], rows: Sequence[bytes]) -> None:
         """Add full reports to a message."""
         instruments = self._engine.instruments
-        await self._translate(rows, lambda some: add_full_reports(reports, b"".join(some), instruments))
+        await self._translate(rows, lambda some: add_reports(reports, full_rows(b"".join(some), instruments)))
 
     async def _translate(self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
         """Call ``add`` with some rows at a time, and let the node do other work in between."""
