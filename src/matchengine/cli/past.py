@@ -1,8 +1,8 @@
 """``matchengine executions`` and ``parties``, and what ``orders`` and ``trades`` print from the journal.
 
 Rules of this file.  Each page is printed before the next is read.  If rows are no longer kept, the command says from
-when on the journal is complete.  Its exit code is then 1, unless it reads by sequence: scripts poll an account that way,
-whose first reports are gone sooner or later.
+when on the journal is complete.  Its exit code is then 1, unless it reads by sequence: scripts poll an account that
+way, whose first reports are gone sooner or later.
 """
 
 from __future__ import annotations
