@@ -331,3 +331,18 @@ def test_a_restored_cluster_has_the_journal_of_its_backup_or_says_from_when_it_i
                 await reader.past_trades("ACME", first_trade_id=1)
 
     play(scenario)
+
+
+@pytest.mark.long
+def test_a_backup_does_not_give_up_a_first_range_that_its_nodes_still_ask_for(play):
+    async def scenario(venue):
+        node = await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        venue.damage("a")
+        await venue.restart("a")  # its memory still has the range
+        arguments = ("backup", venue.directory / "backup", "--journal", "--addresses", node.config.address)
+        saved = await asyncio.to_thread(run_process, *arguments)
+        assert (saved.code, "no node that answers has entries 1 to " in saved.err) == (4, True), saved.err
+
+    play(scenario)

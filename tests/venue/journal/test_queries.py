@@ -6,6 +6,7 @@ from itertools import groupby
 import pytest
 from exchange_tools import instrument_batch
 from histories import ACCOUNTS, PATH, SECOND, between, content, history, outside, reports_of, search, time_at, written
+from msgspec.structs import replace
 
 from matchengine.errors import InputError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
@@ -174,7 +175,11 @@ def test_reports_and_orders_are_those_of_a_search(seed):
                 if is_in_time(query, report.entry_time)
             ]
 
+        def traded(*, is_whole, orders=orders):
+            return [report for report in orders(is_whole=is_whole) if report.cum_qty]
+
         count += len(case.check_pages(queries.orders, query, orders, unpack_full_report))
+        count += len(case.check_pages(queries.orders, replace(query, executions=True), traded, unpack_full_report))
     assert count > 20
 
 

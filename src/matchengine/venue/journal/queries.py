@@ -159,55 +159,38 @@ def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -
 
 def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Search[Page[bytes]]:
     """The last report of each order, in the order of their ids.  A list has the orders whose first report is kept."""
+
+    def wanted(rows: Iterable[bytes]) -> list[bytes]:
+        return [row for row in rows if not query.executions or unpack_full_report(row).cum_qty]
+
     after = _token(paging)[0]
     match = _report_match(query, until)
     match = replace(match, first_order_id=max(match.first_order_id, min(after + 1, MAX_INT64)), first_trade_id=0)
     if query.order_id or query.cl_ord_id:
         last, gaps = _find_order(view, query, until)
-        page = Page(loops.split(loops.select(last, replace(match, first_time=-MAX_INT64, last_time=MAX_INT64))))
-        page.rows = [
-            row for row in page.rows if match.first_time <= unpack_full_report(row).entry_time <= match.last_time
-        ]
+        rows = loops.split(loops.select(last, replace(match, first_time=-MAX_INT64, last_time=MAX_INT64)))
+        rows = [row for row in rows if match.first_time <= unpack_full_report(row).entry_time <= match.last_time]
+        page = Page(wanted(rows))
     else:
         match = replace(match, exec_type=ExecType.NEW)
-        entered = Paging(paging.limit, b"", paging.newest)
-        page, gaps = yield from _page(view, _report_parts(view, match), match, entered, _read_reports, needs_row=True)
-        if page.rows:
-            page.rows = last_reports(view, query.account, [*map(_order_id, page.rows)], until).rows
-            gaps += _gaps_while_open(view, page.rows)
+        page, gaps, parts = Page([]), [], _report_parts(view, match)
+        while True:
+            some = Paging(paging.limit, b"", paging.newest)
+            entered, passed = yield from _page(view, parts, match, some, _read_reports, needs_row=True)
+            by_id = dict.fromkeys(map(_order_id, entered.rows), b"")
+            for later in _later_reports(view, query.account, [*by_id], until):
+                by_id |= later
+                yield
+            rows = [*by_id.values()]
+            gaps += passed + _gaps_while_open(view, rows)
+            page.rows, page.more = (wanted(rows) + page.rows)[-paging.limit :], entered.more
+            # A page of the newest has no next one, so earlier orders take the place of those without a fill.
+            if not paging.newest or len(page.rows) == paging.limit or len(rows) < paging.limit:
+                break
+            match = replace(match, last_index=_index(entered.rows[0]), last_order_id=_order_id(rows[0]) - 1)
     if not paging.newest:
-        page.next = _TOKEN.pack(_order_id(page.rows[-1]) if page.rows else after, 0)
-    if query.executions:
-        page.rows = [row for row in page.rows if unpack_full_report(row).cum_qty]
+        page.next = _TOKEN.pack(_order_id(rows[-1]) if rows else after, 0)
     return _with_gaps(view, page, gaps, query)
-
-
-def last_reports(view: JournalView, account: int | None, order_ids: Sequence[int], until: int) -> Page[bytes]:
-    """The last report of each of these orders, of an account or of any; empty for an order that has none here."""
-    last = dict.fromkeys(order_ids, b"")
-    ids = [order_id for order_id in last if 0 < order_id <= MAX_INT64]
-    parts = _overlapping(view.parts, Match(key=ANY, last_index=until))
-
-    def look(part: Part, wanted: Sequence[int]) -> dict[int, bytes]:
-        found, key = dict.fromkeys(wanted, b""), ANY if account is None else account
-        match = Match(key=key, last_index=until, first_order_id=min(wanted), last_order_id=max(wanted))
-        for block in part.blocks(REPORTS, match):
-            loops.last_of_orders(loops.select(block, match), found)
-        return {order_id: report for order_id, report in found.items() if report}
-
-    # Most orders end in the part in which they are entered, and need no search.
-    for part, wanted in _entered(parts, ids).items():
-        last |= look(part, wanted)
-    left = [order_id for order_id in ids if not last[order_id] or last[order_id][1] in _OPEN]
-    for part in reversed(_with_old_orders(view, parts, left)):
-        if left:
-            later = look(part, left)
-            last |= later
-            left = [order_id for order_id in left if order_id not in later]
-    gaps = _gaps_while_open(view, filter(None, last.values()))
-    if unknown := [order_id for order_id in ids if not last[order_id]]:
-        gaps += _within(view, view.query_gaps, Match(key=ANY, last_index=until, first_order_id=min(unknown)))
-    return Page([last[order_id] for order_id in order_ids], complete_since=view.complete_since(gaps))
 
 
 def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes]:
@@ -284,6 +267,28 @@ def _with_old_orders(view: JournalView, parts: Sequence[Part], order_ids: Sequen
     return view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later)
 
 
+def _later_reports(view: JournalView, account: int | None, ids: list[int], until: int) -> Iterator[dict[int, bytes]]:
+    """Reports of these orders by id, part by part.  The last one that comes for an order is its last report."""
+    parts = _overlapping(view.parts, Match(key=ANY, last_index=until))
+
+    def look(part: Part, wanted: Sequence[int]) -> dict[int, bytes]:
+        found, key = dict.fromkeys(wanted, b""), ANY if account is None else account
+        match = Match(key=key, last_index=until, first_order_id=min(wanted), last_order_id=max(wanted))
+        for block in part.blocks(REPORTS, match):
+            loops.last_of_orders(loops.select(block, match), found)
+        return {order_id: report for order_id, report in found.items() if report}
+
+    # Most orders end in the part in which they are entered, and need no search.
+    left = {*ids}
+    for part, wanted in _entered(parts, ids).items():
+        yield (found := look(part, wanted))
+        left -= {order_id for order_id, report in found.items() if report[1] not in _OPEN}
+    for part in reversed(_with_old_orders(view, parts, [*left])):
+        if left:
+            yield (found := look(part, [*left]))
+            left -= found.keys()
+
+
 def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:
     """The last report of the order that a query names, or nothing, and the gaps that may have a better one."""
     order_id, gaps = query.order_id, list[Gap]()
@@ -296,9 +301,9 @@ def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[byte
         if not named or order_id not in (0, _order_id(named)):
             return b"", gaps
         order_id = _order_id(named)
-    last = last_reports(view, query.account, [order_id], until).rows[0]
-    if last:
-        return last, gaps + _gaps_while_open(view, [last])
+    ids = [order_id] if 0 < order_id <= MAX_INT64 else []
+    if found := [later[order_id] for later in _later_reports(view, query.account, ids, until) if later]:
+        return found[-1], gaps + _gaps_while_open(view, found[-1:])
     return b"", _within(
         view, view.query_gaps, Match(key=ANY, last_index=until, first_order_id=min(order_id, MAX_INT64))
     )
