@@ -24,7 +24,7 @@ from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionCli
 from matchengine.replication.contracts.machine import Machine
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.client import exchange
-from matchengine.venue.client.journal_queries import Page
+from matchengine.venue.client.journal_queries import AnyPage
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
 
@@ -306,7 +306,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         return self._client.cluster
 
     @staticmethod
-    def pages(query: Callable[P, Page], *args: P.args, **kwargs: P.kwargs) -> Iterator[Page]:
+    def pages(query: Callable[P, AnyPage], *args: P.args, **kwargs: P.kwargs) -> Iterator[AnyPage]:
         """See :meth:`matchengine.ExchangeReader.pages`."""
         while True:
             page = query(*args, **kwargs)

@@ -76,6 +76,8 @@ def test_the_status_is_that_of_each_node_with_a_journal():
     nodes = (Node(status=JournalStatus(index=4)), None, Node(status=JournalStatus(index=5)))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
         assert {at: each.index for at, each in reader.journal_status().items()} == {addresses[0]: 4, addresses[2]: 5}
+        with pytest.raises(RefusedError, match=f"^{addresses[1]}: no journal; upgrade all nodes"):
+            reader.journal_status(required=True)
 
 
 def test_times_keep_their_zone_and_their_microseconds():

@@ -118,7 +118,7 @@ class FixGateway:
                 log = SessionLog(for_sessions)
                 # Its one stream has the reports of all clients, which are too many for a small window.
                 shared = await stack.enter_async_context(self._reader(1, None))
-                await shared.journal_status()  # nodes without a journal are refused at once
+                await shared.journal_status(required=True)
                 all_reports = shared.shared_reports(lambda: exchange.session.leader)
                 for comp_id, settings in config.sessions.items():
                     reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))

@@ -117,14 +117,14 @@ class WebGateway:
                 self.history.forget()
 
     async def _check_journal(self) -> None:
-        """Log an error as soon as nodes answer, if they have no journal."""
+        """Log an error as soon as nodes answer, if one has no journal."""
         while True:
             await asyncio.sleep(_LOOK_AGAIN_S)
             if self._identity.has_answered:
                 try:
-                    await self.reader.journal_status()
+                    await self.reader.journal_status(required=True)
                 except RefusedError as error:
-                    logger.error("orders, fills and candles cannot be read: %(why)s", {"why": error})  # noqa: TRY400
+                    logger.error("orders, fills and candles may be incomplete: %(why)s", {"why": error})  # noqa: TRY400
                 except MatchEngineError:
                     continue
                 return

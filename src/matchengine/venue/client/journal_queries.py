@@ -19,7 +19,7 @@ from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, Time, duration_ns, time_ns
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 
-Page = TypeVar("Page", pb.ReportPage, pb.TradePage, pb.CandlePage)
+AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.TradePage, pb.CandlePage)
 T = TypeVar("T")
 
 MAX_PAGE_ROWS: Final = 10_000
@@ -95,11 +95,13 @@ class JournalQueries:
         page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}")
         return page
 
-    async def statuses(self) -> dict[str, pb.JournalStatus]:
+    async def statuses(self, *, required: bool) -> dict[str, pb.JournalStatus]:
         """The status of each node that answers and has a journal."""
         answers: dict[str, pb.JournalStatus | None] = await self._reads.read_each(
             lambda stub: _unless_older(stub.Status(pb.JournalStatusRequest(), timeout=ATTEMPT_S)), JournalStub
         )
+        if required and (older := [address for address, status in answers.items() if status is None]):
+            raise RefusedError(f"{', '.join(older)}: no journal; upgrade all nodes to this version first")
         if found := {address: status for address, status in answers.items() if status is not None}:
             return found
         raise NoJournalError("the status of the journal")

@@ -35,7 +35,7 @@ from matchengine.venue.client.feeds import (
     trade_batches,
     trades,
 )
-from matchengine.venue.client.journal_queries import NEVER, JournalQueries, Page
+from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
@@ -241,7 +241,9 @@ class ExchangeReader:
         return await self.candles(symbol, "1d", origin=origin, **page)
 
     @staticmethod
-    async def pages(query: Callable[P, Awaitable[Page]], *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[Page]:
+    async def pages(
+        query: Callable[P, Awaitable[AnyPage]], *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncGenerator[AnyPage]:
         """All pages of a query: ``async for page in reader.pages(reader.past_trades, "ACME", since=noon)``.
 
         Each is read when it is needed.  ``limit`` is the size of a page.
@@ -274,9 +276,12 @@ class ExchangeReader:
         )
         return drop_copy(self._nodes, request, has_gaps=gaps)
 
-    async def journal_status(self) -> dict[str, journal_pb2.JournalStatus]:
-        """What each node keeps, by its address; without those that do not answer or have no journal."""
-        return await self._journal.statuses()
+    async def journal_status(self, *, required: bool = False) -> dict[str, journal_pb2.JournalStatus]:
+        """What each node keeps, by its address; without those that do not answer or have no journal.
+
+        With ``required``, one that has none is a RefusedError: its feeds have no full reports.
+        """
+        return await self._journal.statuses(required=required)
 
     # --- feeds -----------------------------------------------------------------------------
 
