@@ -122,8 +122,7 @@ async def test_trades_wait_for_a_client_that_does_not_read_and_its_orders_do_not
         for _ in range(5):
             await at.sell(1)
         await at.hear(5)
-        reads = [asyncio.sleep(0)]
-        monkeypatch.setattr(FixLink, "until_read", lambda _: reads.pop() if reads else asyncio.Event().wait())
+        monkeypatch.setattr(FixLink, "until_read", lambda _: asyncio.Event().wait())
         at.alice.send("AD", (568, "all"), (569, 0))
         assert await at.hear(2, (748, 912)) == ["AQ: 5", "AE: 5 N"]
         at.send("F", "c", {41: "x"})

@@ -185,7 +185,8 @@ class MessageExecutor:
     async def _order_asked_for(self, order_id: int, name: str) -> pb.OrderResponse:
         """The order with the OrderID, or else with the ClOrdID, which may be that of the request to cancel it."""
         gap = None
-        for key in filter(None, (order_id, name)):
+        keys: tuple[int | str, ...] = (order_id, name)
+        for key in filter(None, keys):
             try:
                 if (order := await self._order(key)).order_id:
                     return order

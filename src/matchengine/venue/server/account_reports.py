@@ -84,8 +84,10 @@ class AccountReports:
         if isinstance(found, FeedGap):
             self.sequence, held, last = found.sequence, self._held(), subscribers.sequence_of(self.feed)
         if held and self.sequence < last:
-            read = partial(subscribers.exchange.journal.read, earlier_positions)
-            held = await self.share.on_thread(partial(read, self._account, self.sequence, last, held))
+            read = subscribers.exchange.journal.read
+            held = await self.share.on_thread(
+                partial(read, earlier_positions, self._account, self.sequence, last, held)
+            )
             await subscribers.readable()
         # After the waits, in which the journal may have got reports from behind a revocation.
         self.require_grant()
