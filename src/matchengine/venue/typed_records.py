@@ -148,7 +148,7 @@ def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> l
     for part in packed.parts:
         index, time = part.index, part.exchange_time
         for each in unpack_reports(part.records):
-            report = FullReport(*msgspec.structs.astuple(each), index=index, exchange_time=time)
+            report = FullReport(**msgspec.structs.asdict(each), index=index, exchange_time=time)
             rows.append(row := full_row(report, _instrument_of(report, known)))
             if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
                 row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]

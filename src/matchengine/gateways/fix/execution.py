@@ -186,7 +186,7 @@ class MessageExecutor:
         """The order with the OrderID, or else with the ClOrdID, which may be that of the request to cancel it."""
         gap = None
         keys: tuple[int | str, ...] = (order_id, name)
-        for key in filter(None, keys):
+        for key in (each for each in keys if each):
             try:
                 if (order := await self._order(key)).order_id:
                     return order
