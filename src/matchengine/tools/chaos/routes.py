@@ -147,7 +147,8 @@ class Routes:
 
     async def _by_query(self, address: str) -> FillsByAccount:
         """Without the client, which would ask another node for what this one lacks."""
-        stub, found = JournalStub(self._cluster.channels.get(address)), defaultdict(list)
+        stub = JournalStub(self._cluster.channels.get(address))
+        found: dict[int, list[SeenFill]] = defaultdict(list)
         try:
             for account in self._accounts:
                 page = pb.ReportPage(more=True)
