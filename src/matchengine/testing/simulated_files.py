@@ -210,6 +210,15 @@ class SimulatedFileSystem:
         without = (tuple(change for change in renaming if change[0] != path) for renaming in self._pending)
         self._pending = [renaming for renaming in without if renaming]
 
+    def remove_directory(self, path: Path) -> None:
+        """Somebody else has removed the directory, if there is one, with its files, durably."""
+        pending = [name for renaming in self._pending for name, _ in renaming]
+        for name in {*self._names, *self._durable_names, *pending}:
+            if name.parent == path:
+                self.remove(name)
+        self._directories.discard(path)
+        self._pending_directories.discard(path)
+
     def files(self) -> list[tuple[Path, int]]:
         """All files in order of their paths, with their lengths."""
         return [(path, len(self._names[path].data)) for path in sorted(self._names)]

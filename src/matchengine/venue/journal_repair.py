@@ -32,9 +32,18 @@ _BATCH_BYTES: Final = 512
 
 
 class JournalRepair:
-    """Fills ``journal``; ``write(job)`` runs a job on another thread, and its errors pass."""
+    """Fills ``journal``; ``write(job)`` runs a job on another thread, and its errors pass.
 
-    def __init__(self, journal: Journal, write: Callable[[Job], Awaitable[None]]) -> None:
+    ``read`` takes the place of :func:`responses_of`, which is all that needs asyncio.
+    """
+
+    def __init__(
+        self,
+        journal: Journal,
+        write: Callable[[Job], Awaitable[None]],
+        read: Callable[[Any], AsyncGenerator[Any]] | None = None,
+    ) -> None:
+        self._read = read or responses_of
         self._journal = journal
         self._write = write
 
@@ -75,7 +84,7 @@ class JournalRepair:
             # Before the batches behind it, because only missing ranges are asked for again.
             view = self._journal.view
             if after >= view.dropped and all(each.entry != after for each in view.checkpoints):
-                async with aclosing(responses_of(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
+                async with aclosing(self._read(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
                     chunks = [response.data async for response in responses]
                 await self._write(partial(self._journal.add_checkpoint, after, since, chunks))
         await self._copy_batches(stub, after, until, since)
@@ -86,7 +95,7 @@ class JournalRepair:
             request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True)
             parts, size, whole, gap = list[pb.JournalBatch](), 0, after, None
             # A stream for each segment, because the node would hold its next responses while this one is written.
-            async with aclosing(responses_of(stub.Batches(request))) as responses:
+            async with aclosing(self._read(stub.Batches(request))) as responses:
                 async for response in responses:
                     if response.complete_since:
                         gap = response

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 import pytest
 from planted_entry import ORDER_ENTRY
 from planted_grouped import GROUPED
+from planted_journal import JOURNAL
 from planted_known import KNOWN
 from planted_market import MARKET
 from planted_node import NODE
@@ -16,7 +17,7 @@ from planting import Planted, around
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.world import World
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL)
 
 
 def seeds_of(planted: Planted) -> Iterator[int]:
@@ -33,6 +34,7 @@ def find(planted: Planted) -> Result:
         world.order_entry = 0.0  # most bugs are not there, and are found sooner without it
         # The same holds for delays that only save work.
         world.limits["max_lag_ticks"] = 0
+        world.retention = None  # and for journals on disk
         planted.habits(world)
 
     with pytest.MonkeyPatch.context() as patch:

@@ -14,6 +14,7 @@ from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import SoftState, Write
 from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, Term
 from matchengine.replication.sessions import SessionAnswer, SessionCommand
+from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import SimulatedHost
@@ -24,6 +25,8 @@ from matchengine.testing.simulator.simulated_process import ProcessHost, Simulat
 _HOOKS: Final = (
     "started",
     "imagined",
+    "imagined_files",
+    "installing",
     "voted",
     "saved",
     "ticked",
@@ -100,9 +103,14 @@ class Checkers:
         view = process.view = View()
         view.term = restored.hard_state.term
 
-    def imagined(self, process: SimulatedProcess, restored: Restored) -> None:
-        """``process`` would find ``restored`` if the power went now."""
+    def imagined(self, process: SimulatedProcess, files: SimulatedFileSystem, restored: Restored) -> None:
+        """``process`` would find ``restored`` in ``files`` if the power went now."""
         self._notify("imagined", process, restored)
+        self._notify("imagined_files", process, files, restored)
+
+    def installing(self, process: SimulatedProcess, index: Index) -> None:
+        """``process`` is about to make the snapshot of another node durable."""
+        self._notify("installing", process, index)
 
     def ended(self, process: SimulatedProcess) -> None:
         """``process`` has ended."""

@@ -4,20 +4,27 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
 from matchengine import compat
+from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS, SESSION_RULES
+from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.ingress.grouped_commands import GROUP_LIMITS, GroupLimits
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import ServerId
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replication.sessions import SessionLimits
+from matchengine.replication.storage.files import FileSystem
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.invariants import InvariantError
 from matchengine.testing.simulator.timeline import MS, SECOND, Timeline, Trace
-from matchengine.testing.simulator.workloads import Workload
+from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.journal import MEMORY_BYTES
+from matchengine.venue.journal.retention import Retention
 
 _SLOW_TIMING: Final = 0.1
 #: How many voters a cluster has when the seed says it, and how often one server founds it and the others join.
@@ -48,6 +55,20 @@ _LONG_WORK: Final = (20 * MS, 800 * MS)
 _ORDER_ENTRY: Final = (0.0, 0.0, 0.5, 1.0)
 #: How long a worker takes for a snapshot, or for a part of one, in microseconds.
 USUAL_WORK: Final = (200, 40_000)
+#: The share of clusters whose journals are on disk; all of them would make a seed much dearer.
+_JOURNALS: Final = 1.00
+
+
+@dataclass(frozen=True)
+class SmallSteps(Retention):
+    """A retention whose tables, and steps between checkpoints, have at most ``table_bytes`` whatever its size."""
+
+    table_bytes: int = MAX_INT64
+
+    @property
+    def step_bytes(self) -> int:
+        """See :class:`Retention`."""
+        return min(self.table_bytes, super().step_bytes)
 
 
 class Context:
@@ -115,6 +136,24 @@ class Context:
         #: The share of sessions that use binary order entry.
         self.order_entry = self.stream("order entry").choice(_ORDER_ENTRY)
         self._choose_delays(self.stream("delays"))
+        self._choose_journal(self.stream("journal"))
+
+    def _choose_journal(self, chance: Chance) -> None:
+        retention = SmallSteps(
+            max_bytes=chance.choice((MAX_INT64, MAX_INT64, 60_000, 300_000)),
+            max_age_ns=chance.choice((MAX_INT64, MAX_INT64, 4000 * SECOND)),
+            table_bytes=chance.choice((8_000, 40_000, 200_000, MAX_INT64)),
+        )
+        self.journal_memory = chance.choice((0, 100_000, MEMORY_BYTES))
+        is_on_disk = chance.happens(_JOURNALS) and type(self.workload) is ExchangeWorkload
+        #: That of the nodes' journals; None if there are none on disk.
+        self.retention: Retention | None = retention if is_on_disk else None
+
+    def machine_on(self, files: FileSystem) -> StateMachine:
+        """A new machine for a node with these files."""
+        if self.retention is None:
+            return self.workload.machine()
+        return RecordedExchange(history_bytes=self.journal_memory, retention=self.retention, fs=files)
 
     def _choose_delays(self, chance: Chance) -> None:
         self.limits["max_lag_ticks"] = chance.choice((0, 2, 2, 2, 5))

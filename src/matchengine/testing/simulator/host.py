@@ -21,6 +21,7 @@ from matchengine.testing.simulator.simulated_disk import SimulatedDisk
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.version_1 import as_version_1
+from matchengine.venue.journal_keeper import DIRECTORY
 
 
 class End(Enum):
@@ -86,6 +87,8 @@ class SimulatedHost:
         self.tick_us = context.timing.tick_ms * 1000
         self.wall_offset_ns = 0
         self.starts = 0
+        #: How often a process has started on the files of a version without a journal.
+        self.old_starts = 0
         self.refuses = True
         self._end = End.KILLED
         self._tear = False
@@ -128,7 +131,11 @@ class SimulatedHost:
         A damaged log stays what it is: the old format tells damage from a torn write less well.
         """
         was_older, self._was_older = self._was_older, False
-        if was_older and not self.is_damaged and self.disk.files.recast(Path("/", self.id), as_version_1):
+        if not was_older or self.is_damaged:
+            return
+        self.old_starts += 1
+        self.disk.files.remove_directory(Path("/", self.id, DIRECTORY))
+        if self.disk.files.recast(Path("/", self.id), as_version_1):
             self._context.count("starts on old files")
             self._context.note(self.id, "finds files of version 1")
 
@@ -185,7 +192,7 @@ class SimulatedHost:
         ``founds_again``: its command line still tells it to found a cluster.
         """
         self.end_soon(End.KILLED, 0)
-        self.disk.files = SimulatedFileSystem()
+        self.disk.files, self.disk.has_rot = SimulatedFileSystem(), False
         self.is_damaged, self.damaged = False, ""
         if not founds_again:
             self._first = None

@@ -16,6 +16,7 @@ COMMITTED_IN_ORDER: Final = "committed in order"
 STEPS_END: Final = "steps end"
 IDLE_SESSIONS: Final = "idle sessions end"
 MEMORY: Final = "bounded memory"
+JOURNAL: Final = "journal"
 #: No rule that could be left out: whatever raised an error is at fault, and the run cannot go on.
 UNEXPECTED: Final = "unexpected error"
 

@@ -32,6 +32,7 @@ from matchengine.testing.simulator.invariants import (
     Seen,
     View,
 )
+from matchengine.testing.simulator.journal_rules import KeptJournal
 from matchengine.testing.simulator.listing_rules import ListedInstruments
 from matchengine.testing.simulator.node_rules import (
     BoundedMemory,
@@ -468,4 +469,5 @@ RULES: Final[tuple[type[Checker], ...]] = (
     FollowedFeeds,
     GrantedAccounts,
     ListedInstruments,
+    KeptJournal,
 )

@@ -38,6 +38,7 @@ class SimulatedDisk:
         self.files = SimulatedFileSystem()
         self.chance = chance
         self.hangs_until = 0
+        self.has_rot = False
         self.latency = _USUAL_LATENCY
         self.work_latency = USUAL_WORK
         self._ended = False
@@ -51,6 +52,10 @@ class SimulatedDisk:
         """Call ``probe`` between two changes or syncs of the process, after so many; it changes nothing."""
         self._until_probe, self._probe = calls, probe
         self.files.fault = self._strike
+
+    def forget_probe(self) -> None:
+        """The run is over: the journal's cache holds these files for a while, and must not hold a process by them."""
+        self._probe = lambda: None
 
     def be_quick(self) -> None:
         """Make writes as fast as on a good disk."""
@@ -135,6 +140,7 @@ class SimulatedDisk:
             return ""
         path, size = self.chance.choice(files)
         offset = self.chance.skewed(0, size)
+        self.has_rot = True
         self.files.rot(path, offset, self.chance.randrange(0, 8))
         return f"{path}, byte {offset}"
 

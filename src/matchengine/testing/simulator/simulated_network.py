@@ -392,6 +392,7 @@ class SnapshotTransfer:
             self._next()
 
     def _commit(self) -> None:
+        self._receiver.observer.installing(self._receiver, self._meta.index)
         assert self._sink is not None
         sink, self._sink = self._sink, None
         try:

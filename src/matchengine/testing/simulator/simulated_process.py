@@ -16,18 +16,20 @@ from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import SoftState, Write
 from matchengine.replication.raft.settings import RaftConfig
-from matchengine.replication.raft.types import Entry, Restored, Role, Server, ServerId, Term
+from matchengine.replication.raft.types import Entry, Index, Restored, Role, Server, ServerId, Term
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import SessionCommand, SessionMachine
 from matchengine.replication.storage.storage import Storage, open_storage
 from matchengine.replication.transport.wire import make_header
-from matchengine.testing.simulated_files import PowerLoss
+from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
 from matchengine.testing.simulator.witness import ExecutionWitness, MachineListener, Witness
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal_keeper import JournalKeeper
 
 #: Small, so that the log has many segments and every one of its seams is passed often.
 SEGMENT_BYTES: Final = 16 * 1024
@@ -54,6 +56,7 @@ class ProcessHost(Protocol):
     backlog: deque[tuple[Callable[..., None], tuple[Any, ...]]]
     is_damaged: bool
     damaged: str
+    old_starts: int
     tick_us: int
 
     @property
@@ -110,8 +113,12 @@ class ProcessObserver(MachineListener["SimulatedProcess"], Protocol):
         """``process`` has read ``restored`` from its disk."""
         ...
 
-    def imagined(self, process: SimulatedProcess, restored: Restored) -> None:
-        """``process`` would find ``restored`` if the power went now."""
+    def imagined(self, process: SimulatedProcess, files: SimulatedFileSystem, restored: Restored) -> None:
+        """``process`` would find ``restored`` in ``files`` if the power went now."""
+        ...
+
+    def installing(self, process: SimulatedProcess, index: Index) -> None:
+        """``process`` is about to make the snapshot of another node durable."""
         ...
 
     def refused(self, host: ProcessHost, error: StorageError) -> None:
@@ -180,6 +187,8 @@ class SimulatedProcess:
         #: What the checkers saw of its core at their last check; they set it while the process runs.
         self.view: View | None = None
         self.ticks = 0
+        #: That of the exchange; other machines keep no files here.
+        self.keeper: JournalKeeper | None = None
         #: When it last began to lead.
         self.led_from = 0
         #: Time by this process's own count of ticks.
@@ -212,8 +221,12 @@ class SimulatedProcess:
             restored = first
         self.observer.started(self, restored)
         #: The workload's machine.
-        self.user = context.workload.machine()
-        self.sessions = SessionMachine(ExecutionWitness(self.user, self._executed, self._steps), context.session_limits)
+        self.user = context.machine_on(host.disk.files)
+        if isinstance(self.user, RecordedExchange):
+            self.keeper = self.user.keeper
+            self.keeper.open(f"/{host.id}", host.id, str)
+        witness = ExecutionWitness(self.user, self._executed, self._steps, self.keeper)
+        self.sessions = SessionMachine(witness, context.session_limits)
         self.machine: StateMachine = Witness(self.observer, self, self.sessions)
         self.disk = DiskQueue(self, context.timeline, host.disk)
         self.replica = Replica(
@@ -263,7 +276,7 @@ class SimulatedProcess:
         files.lose_power(self._imagination)
         try:
             storage = open_storage(Path("/", host.id), host.id, segment_bytes=SEGMENT_BYTES, fs=files)
-            self.observer.imagined(self, storage.restore())
+            self.observer.imagined(self, files, storage.restore())
         except StorageError as error:
             self.observer.refused(host, error)
 

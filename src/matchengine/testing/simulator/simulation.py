@@ -20,12 +20,14 @@ from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.invariants import (
     AGREEMENT,
     IDLE_SESSIONS,
+    JOURNAL,
     MEMORY,
     PROGRESS,
     STEPS_END,
     UNEXPECTED,
     InvariantError,
 )
+from matchengine.testing.simulator.journal_rules import have_the_same
 from matchengine.testing.simulator.node_rules import held_by
 from matchengine.testing.simulator.oracle import digest
 from matchengine.testing.simulator.schedule import Schedule
@@ -88,6 +90,8 @@ def run(plan: Plan, workload: Workload | None = None, *, traced: bool = False) -
             failure = error
         except Exception as error:  # noqa: BLE001 - any error has to be reported with its seed and schedule
             failure = _unexpected(error)
+    for host in world.hosts.values():
+        host.disk.forget_probe()
     if failure is not None:
         world.note(WORLD, f"FAILED: {failure}")
     return Result(
@@ -154,7 +158,12 @@ class _Simulation:
                 self._compare()
                 self._comes_true(self._nothing_is_held, bound, "something is kept that no request needs", MEMORY)
                 self._comes_true(self._idle_sessions_are_over, bound, "an idle session stays", IDLE_SESSIONS)
+                self._wait_for_repairs()
                 self._ask_a_restarted_node()
+
+    def _wait_for_repairs(self) -> None:
+        bound = self._world.timeline.now + RECOVERY_US
+        self._comes_true(lambda: have_the_same(self._members()), bound, "a journal misses what another has", JOURNAL)
 
     def _ask_a_restarted_node(self) -> None:
         """In a cluster at rest, a node that has just started answers an operator who wants a snapshot."""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, repeat
 from typing import Generic, Protocol, TypeVar
 
+from matchengine.replication.contracts.keeper import Keeper
 from matchengine.replication.contracts.levels import newest_levels
 from matchengine.replication.contracts.state_machine import Execution, Interruptible, StateMachine, finish
 from matchengine.replication.raft.types import Entry
@@ -35,6 +36,7 @@ class Witness(Generic[P]):
         self._listener = listener
         self._process = process
         self._machine = machine
+        self.keeper = machine.keeper
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
@@ -84,9 +86,14 @@ class ExecutionWitness:
     """
 
     def __init__(
-        self, machine: StateMachine, executed: Callable[[Entry, bytes], None], steps: Callable[[Entry], int]
+        self,
+        machine: StateMachine,
+        executed: Callable[[Entry, bytes], None],
+        steps: Callable[[Entry], int],
+        keeper: Keeper | None = None,
     ) -> None:
         self.machine = machine
+        self.keeper = keeper
         self.newest_level = newest_levels(machine).machine
         self._executed = executed
         self._steps = steps

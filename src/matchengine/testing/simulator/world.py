@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
+from matchengine.testing.simulator.journal_copying import JournalCopying
 from matchengine.testing.simulator.operators import Operator
 from matchengine.testing.simulator.workloads import Workload
 
@@ -18,6 +19,8 @@ class World(Cluster):
     ) -> None:
         super().__init__(seed, nodes, workload, traced=traced, without=without)
         self.operator = Operator(self)
+        if self.retention is not None:
+            JournalCopying(self)
         self.clients += [
             SimulatedClient(self, self.checkers, self.network, number) for number in range(1, self.client_count + 1)
         ]

@@ -33,7 +33,7 @@ async def send_batches(
         until = node.applied if end is None else min(node.applied, end)
         found = await subscribers.read(share, batches_after, after, until, subscribers.read_bytes)
         instruments = [wire_instrument(engine, each) for each in engine.instruments[named:]]
-        responses = _responses(found, request, pb.BatchesResponse(index=after, instruments=instruments))
+        responses = batch_responses(found, request, pb.BatchesResponse(index=after, instruments=instruments))
         while True:
             with share.working():
                 response = next(responses, None)
@@ -45,7 +45,7 @@ async def send_batches(
         after, named, has_begun = found.until, named + len(instruments), True
 
 
-def _responses(
+def batch_responses(
     found: Batches, request: pb.BatchesRequest, response: pb.BatchesResponse
 ) -> Iterator[pb.BatchesResponse]:
     """``response`` and further ones, with the batches that were found."""
