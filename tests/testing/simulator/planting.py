@@ -79,7 +79,7 @@ def _code_with(function: Any, changes: Mapping[str, str]) -> CodeType:
         source = source.replace(old, new)
     tree = ast.parse(source)
     (definition,) = tree.body
-    assert isinstance(definition, ast.FunctionDef)
+    assert isinstance(definition, ast.FunctionDef | ast.AsyncFunctionDef)
     definition.decorator_list = []
     # The names of enclosing functions, and the class that super() needs, have to stay free.
     free = ast.arguments([], [ast.arg(name) for name in function.__code__.co_freevars], None, [], [], None, [])
