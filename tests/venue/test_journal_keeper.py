@@ -20,10 +20,10 @@ OURS, THEIRS = "00000000000000aa", "00000000000000bb"
 class Life:
     """One run of a node, as its applier drives the exchange.  Entry n has the time n seconds, unless told otherwise."""
 
-    def __init__(self, directory, snapshot=None, *, node="a", cluster=OURS, fs=None):
+    def __init__(self, directory, snapshot=None, *, node="a", cluster=OURS, fs=None, is_exact=True):
         self.exchange = RecordedExchange(retention=Retention(), fs=fs)
         self.keeper = self.exchange.keeper
-        self.keeper.open(directory, node, lambda: cluster)
+        self.keeper.open(directory, node, lambda: cluster, is_exact=is_exact)
         self.restore(*snapshot or (0, None))
 
     def restore(self, index, chunks):
@@ -73,8 +73,14 @@ def test_what_is_behind_the_snapshot_comes_from_the_log_again(tmp_path):
 @pytest.mark.parametrize("index", [3, 6])
 def test_a_snapshot_may_get_another_index_among_entries_without_commands(tmp_path, index):
     _, chunks = Life(tmp_path).apply(1, 2).snapshot(4)
-    again = Life(tmp_path, (index, chunks))
+    again = Life(tmp_path, (index, chunks), is_exact=False)
     assert (again.apply(7).indexes, again.missing) == ([1, 2, 7], [])
+
+
+def test_an_installed_snapshot_is_not_taken_for_an_own_one_with_the_same_time_and_totals(tmp_path):
+    installed = Life(tmp_path / "leader").apply(1, 2).apply(3, later_ns=-(10**9)).snapshot(3)
+    Life(tmp_path / "follower").apply(1, 2).snapshot(2)
+    assert Life(tmp_path / "follower", installed).missing == [(2, 3)]
 
 
 @pytest.mark.parametrize("crashes", [False, True])

@@ -95,6 +95,7 @@ class JournalKeeper(Keeper):
         self._writing = Lock()
         #: The exchange's time, for other threads.  The retention counts from it, so no wrong clock deletes anything.
         self._time = 0
+        self._is_exact = True
         self._has_resumed = self._is_write_asked = self._is_closed = False
 
     @property
@@ -102,8 +103,9 @@ class JournalKeeper(Keeper):
         """See :class:`Keeper`."""
         return self.journal.is_overfull
 
-    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str]) -> None:
+    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
         """See :class:`Keeper`."""
+        self._is_exact = is_exact
         if self.retention is None:
             return
         directory = Path(data_dir, DIRECTORY)
@@ -189,7 +191,8 @@ class JournalKeeper(Keeper):
     def _stand_at(self, state: _Mark) -> None:
         journal, marks = self.journal, self.owner.marks
         # At the start, the snapshot may be one of this node to which HashiCorp Raft has added entries without commands.
-        entries = range(state.entry if self._has_resumed else 0, state.entry + 1)
+        # Elsewhere an equal mark proves nothing: a rejection changes no total, and the time may stand still.
+        entries = range(state.entry if self._has_resumed or self._is_exact else 0, state.entry + 1)
         own = [each.entry for each in marks if each.entry in entries and _is_same(each, state)]
         if marks and not own and marks[-1].committed < marks[-1].entry == journal.view.tables[-1].summary.until:
             # Another survivor of a recovery leads, and may have had other entries than those that were forced here.

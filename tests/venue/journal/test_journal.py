@@ -322,6 +322,12 @@ def test_the_size_holds_without_checkpoints_and_takes_missing_ranges_with_it(fs)
     assert not missing(journal)
 
 
+def test_the_record_is_complete_only_since_the_last_batch_that_was_dropped(fs):
+    journal = written(fs, BATCHES, ENDS)
+    journal.drop(60, time_at(BATCHES, 30))
+    assert journal.status().complete_since == time_at(BATCHES, 60) + 1
+
+
 def test_a_damaged_checkpoint_is_refused_and_a_new_one_is_wanted(fs):
     journal = written(fs, BATCHES, ENDS)
     journal.add_checkpoint(30, 5, [b"a" * 99])

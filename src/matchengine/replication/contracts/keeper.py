@@ -27,10 +27,11 @@ class Keeper:
         """Whether the disk is so far behind that entries have to wait for a job, or memory would run out."""
         return False
 
-    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str]) -> None:
+    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
         """The node has locked its directory; raises StorageError, upon which it does not start.
 
         ``cluster_id()`` is the identity that the directory has by then, on any thread; empty without one.
+        ``is_exact`` is False if the backend may give a snapshot another index; see :meth:`resume`.
         """
 
     def resume(self, index: Index) -> Job | None:

@@ -256,6 +256,9 @@ class Journal:
             for each in (each.summary for each in view.segments):
                 if each.after < until < each.until:
                     until, time = each.after, each.since
+            # A checkpoint goes with the entry behind it, which is later than the checkpoint's time.
+            ends = (*(each.summary for each in view.segments), *view.missing)
+            time = max([time, *(each.time for each in ends if each.until == until)])
             if not view.dropped < until <= view.durable:
                 return
             self._disk.write(_DROPPED, [msgspec.msgpack.encode((until, time))])

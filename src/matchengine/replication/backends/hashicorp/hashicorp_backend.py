@@ -141,7 +141,7 @@ class HashicorpBackend:
         self._kept.callback(keeper.close)
         try:
             path = str(self._data_dir.path)
-            await shield(asyncio.to_thread(keeper.open, path, self._config.id, lambda: self.cluster_id))
+            await shield(asyncio.to_thread(keeper.open, path, self._config.id, lambda: self.cluster_id, is_exact=False))
             self._begin(binary)
         except BaseException:
             self._kept.close()
