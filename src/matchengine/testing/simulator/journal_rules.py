@@ -71,7 +71,7 @@ class KeptJournal(Checker):
             return
         view = Journal.open(files, Path("/", process.id, DIRECTORY)).view
         lacking = [*view.missing, Gap(view.durable, restored.snapshot.index, 0, 0)]
-        self._check_excused(process.id, disk, lacking, "would lack, if the power went now,")
+        self._check_excused(process.id, disk, lacking, restored.snapshot.index, "would lack, if the power went now,")
 
     def ticked(self, process: SimulatedProcess) -> None:
         """See :class:`Checker`."""
@@ -88,7 +88,7 @@ class KeptJournal(Checker):
                 self._compare(process, segment)
         self._check_ranges(process, journal)
         if not process.host.disk.has_rot:
-            self._check_excused(process.id, disk, view.missing, "lacks")
+            self._check_excused(process.id, disk, view.missing, _snapshot_index(process), "lacks")
         if disk.excused:
             # A start discards what is behind the snapshot.
             for each in (each.summary for each in view.segments):
@@ -140,9 +140,10 @@ class KeptJournal(Checker):
         if lacking and batches[lacking - 1].time >= status.complete_since:
             self.broken(f"{process.id} lacks a batch of the time {batches[lacking - 1].time}, and says {status}")
 
-    def _check_excused(self, server: ServerId, disk: _Disk, gaps: Sequence[Gap], verb: str) -> None:
+    def _check_excused(self, server: ServerId, disk: _Disk, gaps: Sequence[Gap], snapshot: Index, verb: str) -> None:
+        """What is behind the snapshot comes from the log again."""
         for gap in gaps:
-            if not disk.excused.issuperset(range(gap.after + 1, gap.until + 1)):
+            if not disk.excused.issuperset(range(gap.after + 1, min(gap.until, snapshot) + 1)):
                 self.broken(f"{server} {verb} the entries behind {gap.after} up to {gap.until} without a cause")
 
     def _executed(self) -> list[Batch]:

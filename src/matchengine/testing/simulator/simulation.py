@@ -43,6 +43,8 @@ RECOVERY_US: Final = 60 * SECOND
 _STALL_US: Final = 10 * SECOND
 #: Within this time an operator gets an answer in a cluster at rest.
 _ANSWERED_US: Final = 10 * SECOND
+#: Within this time the journals of a cluster at rest have copied what they miss.
+_REPAIRED_US: Final = 20 * SECOND
 #: Whether sessions that are idle for longer end is not waited for.
 _LONGEST_IDLE_US: Final = 20 * SECOND
 DEFAULT_STEPS: Final = 20_000
@@ -162,7 +164,7 @@ class _Simulation:
                 self._ask_a_restarted_node()
 
     def _wait_for_repairs(self) -> None:
-        bound = self._world.timeline.now + RECOVERY_US
+        bound = self._world.timeline.now + _REPAIRED_US
         self._comes_true(lambda: have_the_same(self._members()), bound, "a journal misses what another has", JOURNAL)
 
     def _ask_a_restarted_node(self) -> None:
