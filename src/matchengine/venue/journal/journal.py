@@ -257,8 +257,9 @@ class Journal:
                 if each.after < until < each.until:
                     until, time = each.after, each.since
             # A checkpoint goes with the entry behind it, which is later than the checkpoint's time.
-            ends = (*(each.summary for each in view.segments), *view.missing)
-            time = max([time, *(each.time for each in ends if each.until == until)])
+            ends = {each.summary.until: each.summary.time for each in view.segments}
+            ends |= {gap.until: gap.time for gap in view.missing}
+            time = max(time, ends.get(until, time))
             if not view.dropped < until <= view.durable:
                 return
             self._disk.write(_DROPPED, [msgspec.msgpack.encode((until, time))])
