@@ -186,7 +186,7 @@ NODE = (
             edited(reports_after, {"first_sequence=sequence + 1": "first_sequence=sequence + 1 + (sequence == 9)"}),
             (F.KILL,), habits=steady, seed=1),
     Planted("a feed goes on over a restored snapshot", "", "feeds",
-            edited(Journal.stand_at, {"self._table = Table(index, time)": "return"}),
+            edited(Journal.stand_at, {"self._table, self._reached = Table(index, time), index": "return"}),
             (F.SUCCESSION,), habits=steady_short, seed=1),
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
