@@ -55,8 +55,8 @@ _LONG_WORK: Final = (20 * MS, 800 * MS)
 _ORDER_ENTRY: Final = (0.0, 0.0, 0.5, 1.0)
 #: How long a worker takes for a snapshot, or for a part of one, in microseconds.
 USUAL_WORK: Final = (200, 40_000)
-#: The share of clusters whose journals are on disk; the others run with ``--journal off``.
-_JOURNALS: Final = 0.75
+#: The share of clusters whose journals are on disk; more of them would make a seed much dearer.
+_JOURNALS: Final = 0.4
 
 
 @dataclass(frozen=True)
