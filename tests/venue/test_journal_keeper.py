@@ -5,13 +5,16 @@ import shutil
 import stat
 
 import pytest
+from exchange_tools import instrument_batch
 
 from matchengine.errors import DataDirError, StorageError
-from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.keeper import run_now
 from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal import queries
 from matchengine.venue.journal.retention import Retention
 
 OURS, THEIRS = "00000000000000aa", "00000000000000bb"
@@ -167,3 +170,14 @@ def test_nothing_is_written_once_the_directory_is_released(tmp_path):
     with pytest.raises(StorageError, match="released"):
         life.snapshot(1)
     assert [each.name for each in (tmp_path / "journal").iterdir()] == ["owner.json"]
+
+
+def test_a_snapshot_of_machine_level_0_tells_queries_that_orders_without_a_sequence_are_lacking(tmp_path):
+    old = MatchingEngine(level=0)
+    old.execute(instrument_batch(b"S"), 1)
+    order = CommandRecord(CommandType.NEW, 1, OrdType.LIMIT, TimeInForce.GTC, 0, 1, 7, 0, 1, 0, 100, 1)
+    old.execute(pack_batch(order.pack()), 2)
+    upgraded = Life(tmp_path, (2, [*old.snapshot()])).apply(3)
+    journal = Life(tmp_path, upgraded.snapshot(3)).keeper.journal
+    *_, page = journal.search(queries.orders, queries.ReportQuery(account=7, sequence=0), queries.Paging(), 3)
+    assert (page.rows, page.complete_since) == ([], 3)

@@ -93,7 +93,7 @@ class JournalKeeper(Keeper):
         self._cluster_id: Callable[[], str] = str
         self._fuse = Fuse()
         self._writing = Lock()
-        #: The exchange's time, for other threads.  The retention counts from it, so no wrong clock deletes anything.
+        #: The exchange's time, for other threads.  The retention counts from it, and not from this node's clock.
         self._time = 0
         self._is_exact = True
         self._has_resumed = self._is_write_asked = self._is_closed = False
@@ -122,10 +122,12 @@ class JournalKeeper(Keeper):
         self._time = self._engine.time
         if self.directory is None:
             self.journal.stand_at(index, self._time)
-            return None
-        self._guarded(partial(self._stand_at, self._mark(index, index)))
+        else:
+            self._guarded(partial(self._stand_at, self._mark(index, index)))
         self._has_resumed = True
-        return partial(self.write, self._checkpoint(index))
+        if not self._engine.level and self._engine.totals()[1]:
+            self.journal.mark_unnumbered()
+        return None if self.directory is None else partial(self.write, self._checkpoint(index))
 
     def passed(self, index: Index) -> Job | None:
         """See :class:`Keeper`."""
