@@ -8,9 +8,9 @@ from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.codec import CommandRecord, CommandType, Definition, pack_batch, pack_definition
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.testing.simulated_files import SimulatedFileSystem
-from matchengine.venue.journal.block_files import DamageError, Directory
+from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
-from matchengine.venue.journal.records import ANY, BOOKS, PARTITIONS, REPORTS, Batch, Match, pack_marks
+from matchengine.venue.journal.records import ANY, BOOKS, PARTITIONS, REPORTS, ExecutedBatch, Match, pack_marks
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.table import Table
 
@@ -19,7 +19,7 @@ _PATH = Path("/")
 
 
 def _directory():
-    return Directory(SimulatedFileSystem(), _PATH)
+    return JournalDirectory(SimulatedFileSystem(), _PATH)
 
 
 def _written():
@@ -30,7 +30,9 @@ def _written():
         engine.execute(command, index, index)
         marks = pack_marks(engine.take_sequences(), index, index)
         table.append(
-            Batch(index, index, command, 7, index, "a", engine.take_full_reports(), engine.take_updates(), marks)
+            ExecutedBatch(
+                index, index, command, 7, index, "a", engine.take_full_reports(), engine.take_updates(), marks
+            )
         )
     segment = JournalSegment.write(directory, table)
     return directory, segment.name, Catalog.write(directory, [segment]).name
@@ -57,7 +59,7 @@ def run_file(data):
     directory = _directory()
     directory.write(_SEGMENT, [b""])
     directory.fs.poke(_PATH / _SEGMENT, data)
-    _read_segment(Directory(directory.fs, _PATH))
+    _read_segment(JournalDirectory(directory.fs, _PATH))
 
 
 def run_block(data):

@@ -15,7 +15,7 @@ from matchengine.replication.raft.types import Entry
 from matchengine.replication.storage.files import FileSystem
 from matchengine.venue.feeds.phase_changes import BegunPhase, PhaseChanges
 from matchengine.venue.journal.journal import MEMORY_BYTES, Journal
-from matchengine.venue.journal.records import Batch, pack_marks
+from matchengine.venue.journal.records import ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal_keeper import JournalKeeper
 
@@ -137,7 +137,9 @@ class RecordedExchange(ExchangeStateMachine):
         time, reports = engine.time, engine.take_full_reports()
         marks = pack_marks(engine.take_sequences(), index, time)
         self.journal.append(
-            Batch(index, time, entry.data, entry.level, entry.appended_at, entry.client, reports, updates, marks)
+            ExecutedBatch(
+                index, time, entry.data, entry.level, entry.appended_at, entry.client, reports, updates, marks
+            )
         )
         self.on_applied()
 

@@ -19,7 +19,7 @@ from matchengine.replication.contracts.keeper import Job
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.journal import TABLE_BYTES, Journal
-from matchengine.venue.journal.records import Batch
+from matchengine.venue.journal.records import ExecutedBatch
 
 #: The window of flow control for channels that copy.
 UNREAD_BYTES: Final = 4 * 2**20
@@ -121,14 +121,14 @@ async def responses_of(call: Any) -> AsyncGenerator[Any]:
         call.cancel()
 
 
-def whole_batches(parts: Sequence[pb.JournalBatch], until: int) -> Iterator[Batch]:
+def whole_batches(parts: Sequence[pb.JournalBatch], until: int) -> Iterator[ExecutedBatch]:
     """The batches up to an index, each in one piece."""
     pieces: list[pb.JournalBatch] = []
     for part in parts:
         pieces.append(part)
         if not part.more and part.index <= until:
             first = pieces[0]
-            yield Batch(
+            yield ExecutedBatch(
                 first.index,
                 first.exchange_time,
                 first.command,

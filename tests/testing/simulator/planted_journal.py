@@ -7,7 +7,7 @@ from planting import LAGGING, LOSING, F, Planted, edited, like, nothing, replace
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.replica.applier import freeze
 from matchengine.testing.simulator.context import SmallSteps
-from matchengine.venue.journal.block_files import Directory
+from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.view import JournalView
 from matchengine.venue.journal_keeper import JournalKeeper
@@ -27,7 +27,7 @@ JOURNAL = (
     Planted("a snapshot leaves the last table in memory", "", "journal",
             edited(JournalKeeper.seal, {"self.journal.seal()": "pass"}), LOSING, habits=recording),
     Planted("a segment gets its name without a sync", "", "journal",
-            edited(Directory.write, {"fs.fsync(handle)": "pass"}), LOSING, habits=recording),
+            edited(JournalDirectory.write, {"fs.fsync(handle)": "pass"}), LOSING, habits=recording),
     Planted("batches that the log replays are stored twice", "", "journal",
             replaced(Journal, "_discard_behind", nothing), LOSING, habits=recording, seed=1),
     Planted("a table is sealed within an entry of several commands", "", "journal",

@@ -15,7 +15,7 @@ from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.venue.journal import cursors
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.records import Batch, pack_marks
+from matchengine.venue.journal.records import ExecutedBatch, pack_marks
 
 PATH = Path("/data/journal")
 SECOND = 10**9
@@ -50,7 +50,7 @@ def history(seed, count=120, odd_share=0.1):
             index, time = index + step, time + chance.choice((0, 1, SECOND // 3, SECOND))
         engine.execute(command, time, index)
         reports, updates = (b"".join(chunks) for chunks in (engine.take_full_reports(), engine.take_updates()))
-        batch = Batch(index, engine.time, command, NEWEST_LEVEL, time, chance.choice(("", "trader/\u00e4")))
+        batch = ExecutedBatch(index, engine.time, command, NEWEST_LEVEL, time, chance.choice(("", "trader/\u00e4")))
         batch.reports, batch.updates = (reports,) if reports else (), (updates,) if updates else ()
         batch.marks = pack_marks(engine.take_sequences(), index, engine.time)
         batches.append(batch)

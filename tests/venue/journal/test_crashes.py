@@ -9,7 +9,7 @@ from histories import PATH, between, content, extend, history, outside, search, 
 
 from matchengine.replication.storage import files
 from matchengine.venue.journal import block_files, catalog, queries
-from matchengine.venue.journal.block_files import Directory
+from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
 from matchengine.venue.journal.segment import JournalSegment
@@ -129,7 +129,7 @@ def _removed_before_the_merged_one_is_durable(patch):
 
 
 def _removed_before_the_new_start_is_durable(patch):
-    write = Directory.write
+    write = JournalDirectory.write
 
     def early(directory, name, blocks):
         with pytest.MonkeyPatch.context() as inner:
@@ -137,11 +137,11 @@ def _removed_before_the_new_start_is_durable(patch):
                 _no_sync_of_the_name(inner)
             return write(directory, name, blocks)
 
-    patch.setattr(Directory, "write", early)
+    patch.setattr(JournalDirectory, "write", early)
 
 
 def _no_sync_of_a_removal(patch):
-    patch.setattr(Directory, "remove", lambda self, names: [self.fs.unlink(self.path / name) for name in names])
+    patch.setattr(JournalDirectory, "remove", lambda self, names: [self.fs.unlink(self.path / name) for name in names])
 
 
 def _no_sync_of_the_directory_itself(patch):

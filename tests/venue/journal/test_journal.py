@@ -16,7 +16,7 @@ from matchengine.venue.journal import journal as journal_module
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
-from matchengine.venue.journal.records import BOOKS, Batch, pack_marks
+from matchengine.venue.journal.records import BOOKS, ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
 
 BATCHES = [*history(0)]
@@ -108,7 +108,7 @@ def test_a_long_step_is_passed_once(monkeypatch):
     monkeypatch.setattr(table, "loops", plain_loops)
     monkeypatch.setattr(table, "_PIECE", 10)
     journal, updates = Journal(), (b"A\1\0\0\1" + bytes(35)) * 1000
-    journal.append(Batch(1, 1, level=7, updates=(updates,), marks=pack_marks([(1, 0, 1000)], 1, 1)))
+    journal.append(ExecutedBatch(1, 1, level=7, updates=(updates,), marks=pack_marks([(1, 0, 1000)], 1, 1)))
     runs = journal.view.tables[0].columns[BOOKS]._runs
     runs[1] = CountedRun(runs[1])
     assert [step.records for step in cursors.steps_after(journal.view, 1, 0, 100)] == [updates]
@@ -133,11 +133,11 @@ def test_a_later_snapshot_leaves_a_range_missing_that_is_filled_in_parts(fs):
 @pytest.mark.parametrize(
     "batches",
     [
-        [Batch(31, 1, reports=(bytes(136),))],
-        [Batch(31, 1, updates=(bytes(39),))],
-        [Batch(30, 1)],
-        [Batch(61, 1)],
-        [Batch(40, 1), Batch(39, 1)],
+        [ExecutedBatch(31, 1, reports=(bytes(136),))],
+        [ExecutedBatch(31, 1, updates=(bytes(39),))],
+        [ExecutedBatch(30, 1)],
+        [ExecutedBatch(61, 1)],
+        [ExecutedBatch(40, 1), ExecutedBatch(39, 1)],
     ],
 )
 def test_wrong_batches_of_a_peer_are_refused(fs, batches):
@@ -362,7 +362,9 @@ def test_an_exchange_time_that_is_set_back_hides_nothing(fs):
         return msgspec.structs.replace(report, exchange_time=report.exchange_time - 25 * SECOND).pack()
 
     batches = between(BATCHES, 0, 60) + [
-        Batch(batch.index, batch.time - 25 * SECOND, level=7, reports=(b"".join(map(earlier, reports_of([batch]))),))
+        ExecutedBatch(
+            batch.index, batch.time - 25 * SECOND, level=7, reports=(b"".join(map(earlier, reports_of([batch]))),)
+        )
         for batch in between(BATCHES, 60, END)
     ]
     first, last = time_at(BATCHES, 10), time_at(BATCHES, 30)

@@ -24,7 +24,7 @@ from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal import queries
-from matchengine.venue.journal.block_files import Directory
+from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import drop_copy, journal_pages, subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
@@ -283,8 +283,10 @@ async def test_every_feed_resumes_from_the_disk_after_a_restart(make_node, servi
     after.keeper.resume(exchange.index)()
     exchange.nodes = [node] = [make_node(after)]
     trade(exchange, 7, 100)
-    threads, open_file = set(), Directory.open
-    monkeypatch.setattr(Directory, "open", lambda *name: (threads.add(threading.get_ident()), open_file(*name))[1])
+    threads, open_file = set(), JournalDirectory.open
+    monkeypatch.setattr(
+        JournalDirectory, "open", lambda *name: (threads.add(threading.get_ident()), open_file(*name))[1]
+    )
 
     async with serving(node, exchange_services) as channel, ExchangeReader(node.served_at, account=2) as reader:
         async with aclosing(reader.reports(after=2)) as reports, aclosing(reader.trades("ACME", after=4)) as trades:

@@ -20,7 +20,7 @@ from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.feeds.feeds import FeedGap, first_behind, has_ended, next_reports, next_steps
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.records import Batch, Step
+from matchengine.venue.journal.records import ExecutedBatch, Step
 
 #: Whether a feed is that of a book, and the place of its symbol or the number of its account.
 _Name: TypeAlias = tuple[bool, int]
@@ -202,7 +202,7 @@ class _Judge:
                     self._add(batch)
         self.index = exchange.index
 
-    def _add(self, batch: Batch) -> None:
+    def _add(self, batch: ExecutedBatch) -> None:
         counts, updates = defaultdict[int, int](int), defaultdict[int, bytes](bytes)
         for record in (each for chunk in batch.reports for each in loops.split(chunk)):
             report = unpack_report(record)
@@ -216,7 +216,7 @@ class _Judge:
         for instrument, count in counts.items():
             self._step((True, self._places[instrument]), count, batch, updates[instrument])
 
-    def _step(self, name: _Name, count: int, batch: Batch, records: bytes) -> None:
+    def _step(self, name: _Name, count: int, batch: ExecutedBatch, records: bytes) -> None:
         previous = self.sequences[name]
         self.sequences[name] += count
         self.steps[name, previous] = Step(previous, previous + count, batch.index, batch.time, records)

@@ -24,7 +24,7 @@ from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.records import Batch, Gap
+from matchengine.venue.journal.records import ExecutedBatch, Gap
 from matchengine.venue.journal.view import JournalView, Part
 from matchengine.venue.journal_keeper import DIRECTORY
 
@@ -51,7 +51,7 @@ class KeptJournal(Checker):
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
         self._disks = defaultdict[SimulatedFileSystem, _Disk](_Disk)
-        self._batches: list[Batch] = []
+        self._batches: list[ExecutedBatch] = []
 
     def started(self, process: SimulatedProcess, restored: Restored) -> None:
         """See :class:`Checker`."""
@@ -146,7 +146,7 @@ class KeptJournal(Checker):
             if not disk.excused.issuperset(range(gap.after + 1, min(gap.until, snapshot) + 1)):
                 self.broken(f"{server} {verb} the entries behind {gap.after} up to {gap.until} without a cause")
 
-    def _executed(self) -> list[Batch]:
+    def _executed(self) -> list[ExecutedBatch]:
         """All batches so far."""
         assert isinstance(self.oracle.user, RecordedExchange)
         last = self._batches[-1].index if self._batches else 0
@@ -163,7 +163,7 @@ def _snapshot_index(process: SimulatedProcess) -> Index:
     return snapshot.index if snapshot is not None else 0
 
 
-def _content(batch: Batch) -> tuple[object, ...]:
+def _content(batch: ExecutedBatch) -> tuple[object, ...]:
     """All of a batch that is the same on every node: below level 7, a restore forgets what full reports add."""
     reports = b"".join(batch.reports)
     if batch.level < RECORDED_ORDERS:

@@ -22,7 +22,7 @@ from matchengine.exchange.types import (
     TimeInForce,
     UpdateAction,
 )
-from matchengine.venue.journal.records import MARK, Batch
+from matchengine.venue.journal.records import MARK, ExecutedBatch
 
 RecordFields = Mapping[str, Any]
 
@@ -63,7 +63,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
         return f"{place}: {self.record}: {self.field} is {self.kept}; executed again, it is {self.executed}"
 
 
-def first_difference(kept: Batch, executed: Batch, number: int) -> Difference | None:
+def first_difference(kept: ExecutedBatch, executed: ExecutedBatch, number: int) -> Difference | None:
     """``number`` is the place of the batch in its entry.  Reports are equal but for what a recorder could not know."""
     found = next(_differences(kept, executed), None)
     if found is None:
@@ -73,7 +73,7 @@ def first_difference(kept: Batch, executed: Batch, number: int) -> Difference | 
     return Difference(entry=kept.index, batch=number, command=command, record=record, field=field, **values)
 
 
-def _differences(kept: Batch, executed: Batch) -> Iterator[tuple[int, str, str, object, object]]:
+def _differences(kept: ExecutedBatch, executed: ExecutedBatch) -> Iterator[tuple[int, str, str, object, object]]:
     if kept.level != executed.level:
         yield 0, "the batch", "level", kept.level, executed.level
     if kept.time != executed.time:

@@ -26,7 +26,7 @@ from matchengine.replication.storage.backup_file import BackupHeader, backup_chu
 from matchengine.tools.audit.differences import Difference, first_difference
 from matchengine.tools.audit.sources import Source, StateHash
 from matchengine.venue.exchange_machine import ExchangeStateMachine
-from matchengine.venue.journal.records import Batch, pack_marks
+from matchengine.venue.journal.records import ExecutedBatch, pack_marks
 
 
 class RangeVerdict(StrEnum):
@@ -128,7 +128,7 @@ class Audit:
             self._pass(stop, RangeVerdict.NO_CHECKPOINT)
         return True
 
-    def _confirm(self, exchange: ExchangeStateMachine, batches: Sequence[Batch]) -> bool:
+    def _confirm(self, exchange: ExchangeStateMachine, batches: Sequence[ExecutedBatch]) -> bool:
         entry = number = 0
         for kept in batches:
             entry, number = kept.index, number + 1 if kept.index == entry else 1
@@ -192,7 +192,7 @@ def _new_exchange() -> ExchangeStateMachine:
     return ExchangeStateMachine(secrets.randbits(63), is_recorded=True)
 
 
-def _executed(exchange: ExchangeStateMachine, kept: Batch) -> Batch:
+def _executed(exchange: ExchangeStateMachine, kept: ExecutedBatch) -> ExecutedBatch:
     """What a node would append to its journal for this command."""
     if kept.level > NEWEST_LEVEL:
         raise NewerVersionError(

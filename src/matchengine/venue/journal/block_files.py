@@ -98,7 +98,7 @@ class BlockFile:
         raise ValueError(f"it has no {size} bytes at offset {offset}")
 
 
-class Directory:
+class JournalDirectory:
     """The files of a journal at ``path``.
 
     They have one identity, so that a file of another journal is noticed.  It is the checksum of the first block that

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.venue.journal.block_files import Directory
+from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.records import FINGERPRINT_BYTES, PARTITIONS, Summary
 from matchengine.venue.journal.segment import JournalSegment
 
@@ -27,11 +27,13 @@ MEMBERS: Final = 32
 class Catalog:
     """A file of ``disk_bytes`` about ``members``, some of which may be gone.  All methods raise DamageError."""
 
-    def __init__(self, directory: Directory, name: str, members: Sequence[JournalSegment], disk_bytes: int) -> None:
+    def __init__(
+        self, directory: JournalDirectory, name: str, members: Sequence[JournalSegment], disk_bytes: int
+    ) -> None:
         self._directory, self.name, self.members, self.disk_bytes = directory, name, members, disk_bytes
 
     @classmethod
-    def open(cls, directory: Directory, name: str) -> Catalog:
+    def open(cls, directory: JournalDirectory, name: str) -> Catalog:
         """The catalog in a file, of which only the summaries are read."""
         with directory.open(name) as file:
             members = msgspec.msgpack.decode(file.block(0), type=list[tuple[Summary, int]])
@@ -40,7 +42,7 @@ class Catalog:
             return cls(directory, name, [JournalSegment(directory, *member) for member in members], file.size)
 
     @classmethod
-    def write(cls, directory: Directory, members: Sequence[JournalSegment]) -> Catalog:
+    def write(cls, directory: JournalDirectory, members: Sequence[JournalSegment]) -> Catalog:
         """Write the catalog of segments; raises OSError."""
         summaries = msgspec.msgpack.encode([(member.summary, member.disk_bytes) for member in members])
         partitions = zip(*[member.fingerprints(0, PARTITIONS) for member in members], strict=True)

@@ -12,7 +12,17 @@ from typing import Final, NamedTuple
 
 from matchengine.exchange.full_reports import SEQUENCE_AT
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.records import ACCOUNT, BOOKS, INSTRUMENT, MARK, REPORTS, UNNUMBERED, Batch, Match, Step
+from matchengine.venue.journal.records import (
+    ACCOUNT,
+    BOOKS,
+    INSTRUMENT,
+    MARK,
+    REPORTS,
+    UNNUMBERED,
+    ExecutedBatch,
+    Match,
+    Step,
+)
 from matchengine.venue.journal.view import JournalView, Part
 
 #: What a step or a batch counts beside its records.
@@ -25,7 +35,7 @@ class Batches(NamedTuple):
     If ``complete_since`` is not 0, there are none, and the journal lacks the entries up to ``until``.
     """
 
-    batches: list[Batch]
+    batches: list[ExecutedBatch]
     until: int
     complete_since: int = 0
 
@@ -106,7 +116,7 @@ def batches_after(
     part = parts[bisect_right(parts, after, key=lambda each: each.summary.after) - 1]
     if part is not view.tables[-1]:
         until = min(until, part.summary.until)
-    found, size = list[Batch](), 0
+    found, size = list[ExecutedBatch](), 0
     for batch in part.batches(after):
         if batch.index > until:
             break

@@ -19,9 +19,9 @@ import msgspec
 
 from matchengine.replication.storage.files import FileSystem, open_directory
 from matchengine.venue.journal import catalog, retention, segment
-from matchengine.venue.journal.block_files import DamageError, Directory
+from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
-from matchengine.venue.journal.records import Batch, Gap, Search
+from matchengine.venue.journal.records import ExecutedBatch, Gap, Search
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.segment import JournalSegment, compress, decompress
 from matchengine.venue.journal.table import Table
@@ -64,7 +64,7 @@ class Journal:
     def __init__(self, memory_bytes: int = MEMORY_BYTES) -> None:
         self._memory_bytes = memory_bytes
         self._table_bytes = min(memory_bytes // _TABLES, TABLE_BYTES)
-        self._directory: Directory | None = None
+        self._directory: JournalDirectory | None = None
         self._retention = Retention()
         self._on_damage: Callable[[str], None] = lambda _text: None
         self._table = Table(0, 0)
@@ -93,7 +93,7 @@ class Journal:
         """
         journal = cls(memory_bytes)
         open_directory(fs, path)
-        journal._directory = Directory(fs, path)
+        journal._directory = JournalDirectory(fs, path)
         journal._retention = retention or Retention()
         journal._table_bytes = min(table_bytes, journal._retention.step_bytes)
         journal._on_damage = on_damage or journal._on_damage
@@ -102,7 +102,7 @@ class Journal:
 
     # --- on the node's thread --------------------------------------------------------------
 
-    def append(self, batch: Batch) -> None:
+    def append(self, batch: ExecutedBatch) -> None:
         """Add the batch that has just been executed."""
         if batch.index > self._table.summary.until and self._table.memory_bytes >= self._table_bytes:
             self.seal()
@@ -215,7 +215,7 @@ class Journal:
                 if self._directory is None:
                     self.view = replace(self.view, dropped=index, dropped_time=time)
 
-    def fill(self, after: int, until: int, batches: Iterable[Batch], since: int = 0) -> None:
+    def fill(self, after: int, until: int, batches: Iterable[ExecutedBatch], since: int = 0) -> None:
         """Write one segment with the batches of a range, unless any of it is not missing any more.
 
         ``since`` is the exchange's time at ``after``, or a later one, if the range begins inside a gap.  ValueError for
@@ -296,15 +296,15 @@ class Journal:
                 self._lose(view, error)
 
     @property
-    def _disk(self) -> Directory:
+    def _disk(self) -> JournalDirectory:
         assert self._directory is not None, "a journal in memory has no files"
         return self._directory
 
-    def _load(self, directory: Directory) -> None:
+    def _load(self, directory: JournalDirectory) -> None:
         names = set(directory.fs.listdir(directory.path))
         directory.recognize(sorted(name for name in names if name.endswith((segment.SUFFIX, _CHECKPOINT, _DROPPED))))
 
-        def opened(suffix: str, opener: Callable[[Directory, str], R], known: Iterable[str] = ()) -> Iterator[R]:
+        def opened(suffix: str, opener: Callable[[JournalDirectory, str], R], known: Iterable[str] = ()) -> Iterator[R]:
             for name in sorted(names.difference(known)):
                 if name.endswith(suffix):
                     try:
@@ -439,13 +439,13 @@ def _checkpoint_name(index: int) -> str:
     return f"{index:020}{_CHECKPOINT}"
 
 
-def _open_checkpoint(directory: Directory, name: str) -> Checkpoint:
+def _open_checkpoint(directory: JournalDirectory, name: str) -> Checkpoint:
     with directory.open(name) as file:
         return Checkpoint(
             int(name.removesuffix(_CHECKPOINT)), msgspec.msgpack.decode(file.block(0), type=int), file.size
         )
 
 
-def _open_dropped(directory: Directory, name: str) -> tuple[int, int]:
+def _open_dropped(directory: JournalDirectory, name: str) -> tuple[int, int]:
     with directory.open(name) as file:
         return msgspec.msgpack.decode(file.block(0), type=tuple[int, int])

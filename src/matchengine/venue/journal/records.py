@@ -44,7 +44,7 @@ PARTITIONS: Final = 128
 FINGERPRINT_BYTES: Final = 4
 
 
-class Batch(msgspec.Struct, gc=False):
+class ExecutedBatch(msgspec.Struct, gc=False):
     """A command of the log, and what the exchange has made of it, as ``JournalBatch`` in journal.proto.
 
     ``reports`` and ``updates`` are chunks of whole records, and ``marks`` is what :func:`pack_marks` returns.  Nothing

@@ -12,9 +12,19 @@ import lz4.block
 import msgspec
 
 from matchengine.exchange.codec import COMMAND_BYTES
-from matchengine.venue.journal.block_files import BlockFile, Directory
+from matchengine.venue.journal.block_files import BlockFile, JournalDirectory
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.records import ANY, BOOKS, BOUNDS, MARK, PARTITIONS, REPORTS, Batch, Match, Summary
+from matchengine.venue.journal.records import (
+    ANY,
+    BOOKS,
+    BOUNDS,
+    MARK,
+    PARTITIONS,
+    REPORTS,
+    ExecutedBatch,
+    Match,
+    Summary,
+)
 from matchengine.venue.journal.table import Table
 
 SUFFIX: Final = ".segment"
@@ -41,12 +51,12 @@ class JournalSegment:
 
     __slots__ = ("_directory", "disk_bytes", "name", "summary")
 
-    def __init__(self, directory: Directory, summary: Summary, disk_bytes: int) -> None:
+    def __init__(self, directory: JournalDirectory, summary: Summary, disk_bytes: int) -> None:
         self._directory, self.summary, self.disk_bytes = directory, summary, disk_bytes
         self.name = _name(summary)
 
     @classmethod
-    def open(cls, directory: Directory, name: str) -> JournalSegment:
+    def open(cls, directory: JournalDirectory, name: str) -> JournalSegment:
         """The segment in a file, of which only the summary is read."""
         with directory.open(name) as file:
             summary = msgspec.msgpack.decode(file.block(_SUMMARY), type=Summary)
@@ -55,7 +65,7 @@ class JournalSegment:
             return cls(directory, summary, file.size)
 
     @classmethod
-    def write(cls, directory: Directory, table: Table) -> JournalSegment:
+    def write(cls, directory: JournalDirectory, table: Table) -> JournalSegment:
         """Write a table to which nothing is appended any more; raises OSError."""
         heads, commands = list[_Head](), list[bytes]()
         for each in table.batches():
@@ -79,14 +89,14 @@ class JournalSegment:
         return cls._write(directory, table, heads, b"".join(commands))
 
     @classmethod
-    def merge(cls, directory: Directory, segments: Sequence[JournalSegment]) -> JournalSegment:
+    def merge(cls, directory: JournalDirectory, segments: Sequence[JournalSegment]) -> JournalSegment:
         """Write consecutive segments as one; raises OSError."""
         first, last = segments[0].summary, segments[-1].summary
         table, heads, commands = Table(first.after, first.since), list[_Head](), list[bytes]()
         for segment in segments:
             with directory.open(segment.name) as file:
                 more_heads, more_commands, reports, books = _content(file)
-                table.append(Batch(last.until, last.time, reports=(reports,), updates=(books,)))
+                table.append(ExecutedBatch(last.until, last.time, reports=(reports,), updates=(books,)))
             heads += more_heads
             commands.append(more_commands)
         table.summary.min_time = min(each.summary.min_time for each in segments)
@@ -96,7 +106,7 @@ class JournalSegment:
         return cls._write(directory, table, heads, b"".join(commands))
 
     @classmethod
-    def _write(cls, directory: Directory, table: Table, heads: list[_Head], commands: bytes) -> JournalSegment:
+    def _write(cls, directory: JournalDirectory, table: Table, heads: list[_Head], commands: bytes) -> JournalSegment:
         reports, books = (runs.encode(BLOCK_BYTES) for runs in table.columns)
         blocks = [
             msgspec.msgpack.encode(table.summary),
@@ -109,7 +119,7 @@ class JournalSegment:
         ]
         return cls(directory, table.summary, directory.write(_name(table.summary), blocks))
 
-    def batches(self, after: int = 0) -> Iterator[Batch]:
+    def batches(self, after: int = 0) -> Iterator[ExecutedBatch]:
         """See :meth:`Table.batches`."""
         batches = _batches(self, self._directory)
         return map(batches.__getitem__, range(bisect_right(batches, after, key=attrgetter("index")), len(batches)))
@@ -194,13 +204,15 @@ def _content(file: BlockFile) -> tuple[list[_Head], bytes, bytes, bytes]:
 
 # A drop copy comes back for the next batches of the same segment.
 @lru_cache(maxsize=3)
-def _batches(segment: JournalSegment, directory: Directory) -> list[Batch]:
+def _batches(segment: JournalSegment, directory: JournalDirectory) -> list[ExecutedBatch]:
     with directory.open(segment.name) as file:
         heads, commands, reports, books = _content(file)
         found, command_at, report_at, book_at = [], 0, 0, 0
         for index, time, level, appended_at, client, command_bytes, report_bytes, mark_bytes, update_bytes in heads:
             update_at = book_at + mark_bytes
-            batch = Batch(index, time, commands[command_at : command_at + command_bytes], level, appended_at, client)
+            batch = ExecutedBatch(
+                index, time, commands[command_at : command_at + command_bytes], level, appended_at, client
+            )
             batch.marks = books[book_at:update_at]
             if report_bytes:
                 batch.reports = (reports[report_at : report_at + report_bytes],)

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.records import ANY, BOOKS, REPORTS, Batch, Match, Summary
+from matchengine.venue.journal.records import ANY, BOOKS, REPORTS, ExecutedBatch, Match, Summary
 
 #: What a table and a batch cost beside their records, roughly.
 _TABLE_BYTES: Final = 2000
@@ -28,9 +28,9 @@ class Table:
     def __init__(self, after: int, since: int) -> None:
         self.summary = Summary(after, after, since, since)
         self.columns = (loops.Runs(REPORTS), loops.Runs(BOOKS))
-        self._batches: list[Batch] = []
+        self._batches: list[ExecutedBatch] = []
 
-    def append(self, batch: Batch) -> None:
+    def append(self, batch: ExecutedBatch) -> None:
         """Add the next batch; ValueError if its bytes are not whole records, after which the table is of no use."""
         summary, (reports, books), time = self.summary, self.columns, batch.time
         size = len(batch.command) + reports.add(batch.reports)
@@ -55,7 +55,7 @@ class Table:
         """What it takes, roughly."""
         return _TABLE_BYTES + self.summary.size + _BATCH_BYTES * len(self._batches)
 
-    def batches(self, after: int = 0) -> Iterator[Batch]:
+    def batches(self, after: int = 0) -> Iterator[ExecutedBatch]:
         """The batches behind a log index."""
         first = bisect_right(self._batches, after, key=attrgetter("index"))
         return map(self._batches.__getitem__, range(first, len(self._batches)))

@@ -14,7 +14,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.subscribers import LOG, Subscribers
 
 if TYPE_CHECKING:
-    from matchengine.venue.journal.records import Batch
+    from matchengine.venue.journal.records import ExecutedBatch
 
 _UPDATES_BYTES: Final = CHUNK_BYTES // BOOK_UPDATE.size * BOOK_UPDATE.size
 
@@ -63,7 +63,7 @@ def batch_responses(
     yield response
 
 
-def _parts(batch: Batch, request: pb.BatchesRequest) -> Iterator[dict[str, Any]]:
+def _parts(batch: ExecutedBatch, request: pb.BatchesRequest) -> Iterator[dict[str, Any]]:
     """The fields of the messages that a batch takes; none if it has nothing that is asked for."""
     part: dict[str, Any] = {}
     if request.commands:
