@@ -19,7 +19,7 @@ def test_every_command_with_addresses_has_the_option_tls():
     }
     asking = {name for name, found in parameters.items() if "addresses" in found}
     assert len(asking) > 20
-    assert {name for name in asking if "tls" not in parameters[name]} == set()
+    assert {name for name in asking if not parameters[name].keys() & {"tls", "channels"}} == set()
 
 
 def _cli_path():

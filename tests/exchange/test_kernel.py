@@ -394,6 +394,7 @@ def test_codes_are_those_of_the_vocabulary():
     }
     assert (COMMAND.size, ORDER.size, MAX_INT64) == (codes.COMMAND_SIZE, codes.ORDER_SIZE, codes.MAX_INT64)
     assert types.LENIENT_CHANGES == codes.LENIENT_CHANGES
+    assert types.REPORTED_ADMISSIONS == codes.REPORTED_ADMISSIONS
     assert (types.MAX_PARTS, types.MAX_SHARES) == (codes.MAX_PARTS, codes.MAX_SHARES)
     assert {codes.PEG_MIDPOINT, codes.PEG_MARKET, codes.PEG_PRIMARY} == {
         peg % codes.FLOATING for peg in types.Peg if peg

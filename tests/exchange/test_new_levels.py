@@ -7,7 +7,7 @@ from kernel_builds import BUILDS
 from worked_examples import Market
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.types import LENIENT_CHANGES
+from matchengine.exchange.types import LENIENT_CHANGES, REPORTED_ADMISSIONS
 
 every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 
@@ -48,3 +48,13 @@ def test_changes_are_lenient_from_their_level_on(build):
     ]
     engine.raise_level(LENIENT_CHANGES)
     assert [market.execute(change) for change in changes] == [["A replaced, 4 left"], ["A2 replaced, 4 left"]]
+
+
+@pytest.mark.parametrize(("level", "reports"), [(REPORTED_ADMISSIONS - 1, []), (REPORTED_ADMISSIONS, ["A triggered"])])
+@every_build
+def test_an_order_for_the_close_moves_the_sequence_of_the_book_that_it_joins(build, level, reports):
+    engine = build(level=level)
+    market = Market(engine)
+    market.execute("A buys 5 at 102, at the close")
+    assert market.execute("closing auction begins") == reports
+    assert engine.book_sequence(1) == 1 + len(reports)

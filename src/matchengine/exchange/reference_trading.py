@@ -9,6 +9,7 @@ from matchengine.exchange.reference_state import ReferenceState
 from matchengine.exchange.types import (
     MAX_INT64,
     MAX_SHARES,
+    REPORTED_ADMISSIONS,
     ExecType,
     OrdStatus,
     Phase,
@@ -209,14 +210,14 @@ class ReferenceTrading(ReferenceState):
         if must_cross or phase == Phase.CLOSED or is_next_day or is_other_auction:
             self._end_auction_orders(command, instrument)
         if phase == Phase.CLOSING_AUCTION:
-            self._admit(instrument)
+            self._admit(command, instrument)
 
     def _for_close(self, instrument: int) -> list[ReferenceOrder]:
         """The orders that wait for the closing auction."""
         waiting = [order for order in self.unseen if order.peg == FOR_CLOSE and order.instrument == instrument]
         return sorted(waiting, key=lambda order: order.group_rank)
 
-    def _admit(self, instrument: int) -> None:
+    def _admit(self, command: ReferenceCommand, instrument: int) -> None:
         """Put the orders into the book that have waited for the closing auction, behind the others."""
         for order in self._for_close(instrument):
             self.unseen.remove(order)
@@ -226,6 +227,8 @@ class ReferenceTrading(ReferenceState):
                     0  # so it could trade next morning, if there was no leader at the end of the auction
                 )
             self._queue(order)
+            if self.level >= REPORTED_ADMISSIONS:
+                self._report(command, order, ExecType.TRIGGERED, OrdStatus.NEW, is_asked=False)
 
     def _auction(self, command: ReferenceCommand, instrument: int) -> None:
         """Let all orders that cross trade at one price."""

@@ -18,6 +18,8 @@ from matchengine.exchange.kernel.codes import (
     PARTNER_DONE,
     REDUCED,
     REFRESH_SEED,
+    REPORTED_ADMISSIONS,
+    TRIGGERED,
 )
 from matchengine.exchange.kernel.day_statistics import DayStatistics
 from matchengine.exchange.kernel.hidden_parts import HiddenParts
@@ -249,6 +251,10 @@ class Books:
         self.terms.limit[t] = 0
         self.terms.set_self_trade(t, AUCTION_ONLY)
         self.rest(n, side, -price if side & 1 == 0 else price)
+        # Only reports move the instrument's sequence, so without one its subscribers miss the order.
+        if self.command.level >= REPORTED_ADMISSIONS:
+            self.report(TRIGGERED, n, side, price, self.quantity_of(n), 0)
+            self.reports.make_room()
 
     def _leave_outside(self, n: i64) -> None:
         self.outside -= 1

@@ -64,6 +64,7 @@ MAX_PARTS: Final = 100
 #: Of one order among those at a price.
 MAX_SHARES: Final = 1000
 LENIENT_CHANGES: Final = 7
+REPORTED_ADMISSIONS: Final = 7
 #: Of a positive number of 64 bits.
 MAX_DIGITS: Final = 19
 

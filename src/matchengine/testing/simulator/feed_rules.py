@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Final, TypeAlias
 
+import msgspec
+
 from matchengine.exchange.codec import REPORT_BYTES, unpack_report
 from matchengine.exchange.full_reports import unpack_full_report
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import ExecType
+from matchengine.exchange.types import REPORTED_ADMISSIONS, ExecType
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
@@ -95,6 +97,8 @@ class FollowedFeeds(Checker):
 
     def _compare(self, subscriber: _Subscriber, process: SimulatedProcess, step: Step) -> None:
         right = self._judge.steps.get((subscriber.name, subscriber.sequence))
+        if right is not None and (subscriber.name, right.sequence) in self._judge.unreported:
+            step = msgspec.structs.replace(step, records=step.records[: len(right.records)])
         if step != right:
             self.broken(f"{process.id} goes on with {step} in {subscriber} behind {subscriber.sequence}, not {right}")
         subscriber.sequence = step.sequence
@@ -189,6 +193,8 @@ class _Judge:
         self.sequences = defaultdict[_Name, int](int)
         #: For each feed and sequence, the next step.
         self.steps: dict[tuple[_Name, int], Step] = {}
+        #: Sequences at which a book has changed without a report.  The journal adds that to the step before.
+        self.unreported: set[tuple[_Name, int]] = set()
         #: Of each instrument, the place of its symbol.
         self._places: dict[int, int] = {}
 
@@ -213,6 +219,9 @@ class _Judge:
         for chunk in batch.updates:
             for update in BOOK_UPDATE.iter_unpack(chunk):
                 updates[update[3]] += BOOK_UPDATE.pack(*update)
+        for instrument in sorted(updates.keys() - counts.keys()) if batch.level < REPORTED_ADMISSIONS else ():
+            name = (True, self._places[instrument])
+            self.unreported.add((name, self.sequences[name]))
         for instrument, count in counts.items():
             self._step((True, self._places[instrument]), count, batch, updates[instrument])
 
