@@ -11,6 +11,7 @@ import re
 import warnings
 from importlib import import_module
 from pathlib import Path
+from types import SimpleNamespace
 from typing import get_args, get_type_hints
 from unittest import mock
 
@@ -78,7 +79,9 @@ def signature(function):
     facts = ["async"] * inspect.iscoroutinefunction(function)
     for place, each in enumerate((p for p in inspect.signature(function).parameters.values() if p.name != "self"), 1):
         if each.kind is each.VAR_KEYWORD and str(each.annotation).startswith("Unpack"):
-            facts += get_args(get_type_hints(function)[each.name])[0].__annotations__
+            # Only this annotation: others may name what is imported for type checkers alone.
+            alone = SimpleNamespace(__annotations__={each.name: each.annotation})
+            facts += get_args(get_type_hints(alone, inspect.unwrap(function).__globals__)[each.name])[0].__annotations__
         elif each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
             facts.append("*" if each.kind is each.VAR_POSITIONAL else "**")
         else:

@@ -93,7 +93,7 @@ def test_malformed_bytes_are_refused(function, data, message):
         function(data)
 
 
-def test_only_codec_kernel_and_reference_book_use_the_layout_of_records():
+def test_only_codecs_and_engines_use_the_layout_of_records():
     records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT", "COMMAND_WORDS", "REPORT_WORDS", "layout"}
     users = {
         path.name
@@ -103,4 +103,4 @@ def test_only_codec_kernel_and_reference_book_use_the_layout_of_records():
         for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names}
     }
-    assert users == {"codec.py"}
+    assert users == {"codec.py", "full_reports.py", "recorder.py"}

@@ -16,7 +16,7 @@ matchengine() {
         exec "$program" "$@" # The page itself has put it into the background.
     fi
     case "$*" in
-        *--print-config | "orders "*--once*) run_command "$@" ;;
+        *--print-config | "orders "*--once* | "orders "*--from* | "trades "*--last* | "trades "*--candles*) run_command "$@" ;;
         # Without a leader this fails after 10 s, which a busy machine may need to start the nodes.
         "member add "*) until run_command "$@"; do sleep 1; done ;;
         "node "* | "web "* | "fix "*) in_a_terminal 'runs at|listens at|FIX sessions of' "$program" "$@" ;;
