@@ -131,8 +131,8 @@ def test_prices_are_strings():
 
 def methods(kind):
     own = {name for name, _ in inspect.getmembers(kind, callable) if not name.startswith("_")}
-    # The others call the first one.  The second one is for gateways, which have an event loop.
-    return own - {"check", "shared_reports"}
+    # The others call the first one.  The rest is for gateways, which have an event loop.
+    return own - {"check", "for_account", "shared_reports"}
 
 
 @pytest.mark.parametrize("name", sync.__all__)
