@@ -28,7 +28,8 @@ async def closed_loop(plan: Plan, callers: list[Caller]) -> Figures:
 
     async def call(send: Caller) -> None:
         now = time.perf_counter()
-        while now < begin + plan.seconds:
+        # A busy machine may start the callers only when their time is over.
+        while now < begin + plan.seconds or not took_ms:
             sent = now
             await send(next(_ids))
             if (now := time.perf_counter()) >= begin:

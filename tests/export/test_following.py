@@ -17,9 +17,12 @@ def portions_of(*elements):
             yield each
 
     async def take():
-        return [each async for each in portions(stream())]
+        found.extend([each async for each in portions(stream())])
 
-    return asyncio.run(take())
+    # Not as the task's result: asyncio.run makes a text of that, which takes long for megabytes.
+    found = []
+    asyncio.run(take())
+    return found
 
 
 def test_a_gap_is_never_joined_with_entries():

@@ -94,6 +94,8 @@ def test_book_trades_and_orders_are_followed_until_the_reader_has_gone(start_nod
                 ("orders",),
             )
         )
+        for following in (book, queues, trades, orders):
+            stack.callback(following.kill)  # otherwise a failure waits for them for ever
         for following in (book, queues):
             assert json.loads(following.stdout.readline())["asks"][0]["quantity"] == "30"
         first = "order 1 of account 1 (exchange id 1)  sell ACME @ 10.10"

@@ -368,7 +368,7 @@ def order(
     if json:
         print(to_json(found))
     elif found.found or found.HasField("last_report"):
-        print(open_order_line(found))
+        print(open_order_line(found, with_totals=True))
     if not (json or found.found):
         complain(_not_open(found, account, id, order_id))
     return Exit.OK if found.found else Exit.FAILED

@@ -96,13 +96,14 @@ def execution_line(report: pb.Report) -> str:
     return f"{number}{moment(report.exchange_time)}  {_report_line(report, '')}"
 
 
-def open_order_line(order: pb.OrderResponse) -> str:
-    """An order that is open, or has ended, in one line."""
+def open_order_line(order: pb.OrderResponse, *, with_totals: bool = False) -> str:
+    """An order that is open, or has ended, in one line; its totals are its quantity and average price."""
     head = f"order {_name_of(order)} of account {order.account} (exchange id {order.order_id})"
     what = f"{_SIDES[order.side]}{order.symbol} @ {_price_and_attributes(order)}"
     last = report_of(order)
     figures = f"leaves {order.leaves_qty}, cum {order.cum_qty}"
-    figures += f" of {last.order_qty}" * bool(last.order_qty) + f", average price {last.avg_px}" * bool(last.avg_px)
+    if with_totals:
+        figures += f" of {last.order_qty}" * bool(last.order_qty) + f", average price {last.avg_px}" * bool(last.avg_px)
     return f"{head}  {what}  {figures if order.found else f'closed, {figures}  {status_words(order)}'}"
 
 
