@@ -209,7 +209,9 @@ def archive(exchange):
     must(exchange.call("submit ACME buy 3 100.60 --id 40 --account 2"))
     must(exchange.call("archive ACME STEPS --dir archive --books --account 2 --once"))
     for name in ("trades/ACME", "trades/STEPS", "books/ACME", "reports/2"):
-        rows = parquet.read_table(exchange.directory / "archive" / name).drop_columns("time").to_pylist()
+        table = parquet.read_table(exchange.directory / "archive" / name)
+        # Times differ from run to run, and their nanoseconds cannot be read without pandas.
+        rows = table.drop_columns([each.name for each in table.schema if "timestamp" in str(each.type)]).to_pylist()
         yield name, json.loads(json.dumps(rows, default=str))
 
 
