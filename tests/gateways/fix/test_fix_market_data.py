@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from itertools import permutations
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -107,6 +108,38 @@ def test_requests_of_an_earlier_connection_do_not_change_those_of_this_one(watch
 def test_a_client_follows_a_limited_number_of_streams(watcher, most, how):
     assert watcher.request(1, symbols=["ACME"] * (most + 1), **how) == ["2"]
     assert watcher.request(1, symbols=["ACME"] * most, **how) == []
+
+
+def test_a_trade_right_after_the_snapshot_is_sent(watcher):
+    class Reader:
+        """Somebody trades as soon as the book is sent, and a stream of trades takes until then to open."""
+
+        def __init__(self):
+            self.has_traded = asyncio.Event()
+
+        async def depth(self, _symbol, _levels):
+            await asyncio.sleep(0)
+            return pb.DepthResponse(sequence=int(self.has_traded.is_set()))
+
+        async def follow(self, _symbol):
+            yield Mock(best=lambda _levels: (BIDS, ASKS))
+            self.has_traded.set()
+
+        async def trades(self, _symbol, *, after=None):
+            await self.has_traded.wait()
+            if after == 0:
+                yield pb.Trade(trade_id=1, price="101", quantity="1")
+
+    async def use():
+        async with asyncio.TaskGroup() as tasks:
+            watcher.market_data = MarketData(watcher.session, Reader(), tasks.create_task, AsyncMock(), Mock())
+            watcher.request(1, types="02")
+
+    asyncio.run(use())
+    assert [(each.type, each.get(269)) for each in Decoder().feed(bytes(watcher.session.output))] == [
+        ("W", "0"),
+        ("X", "2"),
+    ]
 
 
 @pytest.mark.parametrize("nothing", [{"symbols": ()}, {"types": ()}])

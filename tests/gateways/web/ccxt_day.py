@@ -17,8 +17,18 @@ def at(base: str, urls: dict) -> dict:
     return {name: at(base, url) if isinstance(url, dict) else base + urlsplit(url).path for name, url in urls.items()}
 
 
-def client(base: str, key: str, secret: str) -> ccxt.binance:
-    exchange = ccxt.binance({"apiKey": key, "secret": secret, "enableRateLimit": False})
+class Binance(ccxt.binance):
+    """Counts the answers to SUBSCRIBE, which ``watch_…`` does not tell.  A trade before them is in no stream."""
+
+    confirmed = asyncio.Semaphore(0)
+
+    def handle_subscription_status(self, client, message):
+        self.confirmed.release()
+        return super().handle_subscription_status(client, message)
+
+
+def client(base: str, key: str, secret: str) -> Binance:
+    exchange = Binance({"apiKey": key, "secret": secret, "enableRateLimit": False})
     sockets = exchange.urls["api"].pop("ws")
     exchange.urls["api"] = {**at(base, exchange.urls["api"]), "ws": at(base.replace("http", "ws", 1), sockets)}
     exchange.urls["api"]["ws"]["spot"] = base.replace("http", "ws", 1) + "/stream/ws"
@@ -83,12 +93,15 @@ async def main(base: str, key: str, secret: str) -> None:
 
     try:
         await exchange.load_markets()
+        await exchange.authenticate()  # subscribes to the user data stream
         watching = {
             "book": asyncio.create_task(exchange.watch_order_book("ACME/USD")),
             "trades": asyncio.create_task(exchange.watch_trades("ACME/USD")),
             "orders": asyncio.create_task(exchange.watch_orders("ACME/USD")),
             "candles": asyncio.create_task(exchange.watch_ohlcv("ACME/USD", "1m")),
         }
+        for _ in ("book", "trades", "candles"):
+            await asyncio.wait_for(exchange.confirmed.acquire(), 60)
         await trade(exchange, accident, watching["book"])
         seen = {name: await asyncio.wait_for(task, 20) for name, task in watching.items()}
         assert seen["trades"][0]["price"] == 101, seen["trades"]

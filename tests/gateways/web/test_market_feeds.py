@@ -230,6 +230,27 @@ def test_the_best_levels_are_told_before_they_change():
     asyncio.run(use())
 
 
+def test_a_feed_has_not_caught_up_with_an_untouched_book_before_it_has_read_it():
+    """Otherwise a level could come, be in a client's snapshot, and go, without an event."""
+
+    class Nodes:
+        async def stream(self, _open, _after):
+            yield pb.BookResponse(whole=True, sequence=0)
+            await asyncio.Event().wait()
+
+    async def use():
+        reader = SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol), depth=KeptTrades().depth)
+        feed = BookFeed(reader, "ACME")
+        catching_up = asyncio.create_task(feed.catch_up())
+        await turns()
+        assert not catching_up.done()
+        feed.start()
+        await catching_up
+        await feed.stop()
+
+    asyncio.run(use())
+
+
 def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch, nodes):
     monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
 

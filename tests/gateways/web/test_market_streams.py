@@ -73,9 +73,25 @@ def test_two_names_of_a_stream_end_one_by_one():
 def test_a_wrong_name_keeps_no_other_stream_away():
     async def use():
         client = streams_of(gateway_of("ACME"), "gone@trade", "acme@trade")
-        client._socket.gone.set()
-        await client._receive()
+        await client.enter()
         assert (list(client._subscriptions), answers_to(client)[0]["error"]["code"]) == (["acme@trade"], -1121)
+
+    asyncio.run(use())
+
+
+def test_the_streams_of_an_address_miss_nothing_after_the_handshake():
+    async def use():
+        gateway = gateway_of("ACME")
+        client = streams_of(gateway, "acme@trade", "acme@depth")
+
+        async def accept():
+            gateway.trades.get("ACME").publish("trade", dict, t=1)
+            gateway.books.get("ACME").publish("depth", dict, u=1)
+            client.close("enough")
+
+        client._socket.accept = accept
+        await asyncio.wait_for(client.serve(), 10)
+        assert client._socket.sent == ['{"t":1}', '{"u":1}']
 
     asyncio.run(use())
 

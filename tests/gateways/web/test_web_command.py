@@ -7,6 +7,7 @@ import socket
 import pytest
 from running_gateway import RunningGateway
 from websockets.asyncio.client import connect
+from websockets.exceptions import InvalidStatus
 
 from matchengine.cli.exits import Exit
 from matchengine.cli.main import main
@@ -91,10 +92,11 @@ def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outcome(tm
         async with server.serving(settings, server.listen(client.address)) as gateway:
             gateway.markets = hang
             asking = asyncio.create_task(asyncio.to_thread(client.get, "/api/v3/exchangeInfo"))
-            stream = await connect(f"ws://{client.address}/ws/acme@trade")
+            stream = asyncio.ensure_future(connect(f"ws://{client.address}/ws/acme@trade"))
             for _ in range(2):
                 await is_waiting.acquire()
-        await stream.wait_closed()
+        with pytest.raises(InvalidStatus, match="500"):
+            await stream
         return await asking
 
     assert asyncio.run(use())["code"] == -1007

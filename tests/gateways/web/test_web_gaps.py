@@ -54,8 +54,6 @@ def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
             connect(f"ws://{address}/ws/acme@trade/acme@ticker") as client,
             asyncio.timeout(60),
         ):
-            await client.send('{"method": "LIST_SUBSCRIPTIONS"}')
-            await client.recv()
             await feed.follow()
             assert json.loads(await client.recv())["t"] == 1
             with pytest.raises(ConnectionClosedError, match=f"1013 .* feed of trades of ACME: {NOT_KEPT}"):

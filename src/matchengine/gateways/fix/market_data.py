@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
 from contextlib import aclosing
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
@@ -42,7 +42,9 @@ _UNSUPPORTED_TYPE: Final = 8
 
 #: Streams from the nodes for one client: the book and the trades of 100 instruments.
 _MOST_STREAMS: Final = 200
-#: For so many of them counts a book by order, because the gateway keeps all of its orders.
+#: The types of entries that come through one stream.
+_PARTS: Final = (market.OF_BOOK, {market.TRADE}, market.OF_DAY)
+#: For so many streams counts a book by order, because the gateway keeps all of its orders.
 _BY_ORDER_STREAMS: Final = 20
 #: Price levels or orders of a side.
 _MOST_LEVELS: Final = 1_000
@@ -120,24 +122,31 @@ class MarketData:
         elif is_once and market.TRADE in wishes[0].types:
             self._refuse(request, _UNSUPPORTED_TYPE, "trades need a subscription: SubscriptionRequestType(263) 1")
         else:
-            parts = [self._publish_once] if is_once else [*self._parts(wishes[0].types)]
-            streams = len(parts) + (_BY_ORDER_STREAMS - 1) * wishes[0].is_by_order
-            self._begin(request, [partial(part, wish) for wish in wishes for part in parts], streams * len(wishes))
+            publish = self._publish_once if is_once else partial(self._subscribe, request)
+            parts = 1 if is_once else sum(not wishes[0].types.isdisjoint(part) for part in _PARTS)
+            streams = parts + (_BY_ORDER_STREAMS - 1) * wishes[0].is_by_order
+            self._begin(request, [partial(publish, wish) for wish in wishes], streams * len(wishes))
 
-    def _parts(self, types: frozenset[str]) -> Iterator[Callable[[_Wish], Awaitable[None]]]:
-        if types & market.OF_BOOK:
-            yield self._publish_book
-        if market.TRADE in types:
-            yield self._publish_trades
-        if types & market.OF_DAY:
-            yield self._publish_day
+    async def _subscribe(self, request: Message, wish: _Wish) -> None:
+        """Fix where the trades begin before anything is sent: to the client, any message confirms the subscription."""
+        publishers: list[_Publisher] = []
+        if wish.types & market.OF_BOOK:
+            publishers.append(partial(self._publish_book, wish))
+        if market.TRADE in wish.types:
+            sequence = (await self._reader.depth(wish.symbol, 1)).sequence
+            publishers.append(partial(self._publish_trades, wish, sequence))
+        if wish.types & market.OF_DAY:
+            publishers.append(partial(self._publish_day, wish))
+        self._subscriptions[_name_of(request)].tasks.update(self._run(request, publishers))
 
     def _begin(self, request: Message, publishers: Iterable[_Publisher], streams: int) -> None:
         if streams + sum(each.streams for each in self._subscriptions.values()) > _MOST_STREAMS:
             self._refuse(request, _TOO_SLOW, f"a client can follow {_MOST_STREAMS} streams")
         else:
-            tasks = {self._start(self._guard(request, publish)) for publish in publishers}
-            self._subscriptions[_name_of(request)] = _Subscription(tasks, streams)
+            self._subscriptions[_name_of(request)] = _Subscription(self._run(request, publishers), streams)
+
+    def _run(self, request: Message, publishers: Iterable[_Publisher]) -> set[asyncio.Task[None]]:
+        return {self._start(self._guard(request, publish)) for publish in publishers}
 
     def _end(self, name: _RequestName) -> None:
         if name in self._subscriptions:
@@ -153,7 +162,7 @@ class MarketData:
             self._refuse(request, _TOO_SLOW if isinstance(error, GapError) else _UNKNOWN_SYMBOL, str(error))
             self._end(name)
         else:
-            # It was a snapshot only.
+            # It was a snapshot only, or the beginning of a subscription.
             tasks = self._subscriptions[name].tasks
             tasks.difference_update([asyncio.current_task()])
             if not tasks:
@@ -211,8 +220,8 @@ class MarketData:
                 before = now
                 await self._until_read()
 
-    async def _publish_trades(self, wish: _Wish) -> None:
-        async with aclosing(self._reader.trades(wish.symbol)) as trades:
+    async def _publish_trades(self, wish: _Wish, after: int) -> None:
+        async with aclosing(self._reader.trades(wish.symbol, after=after)) as trades:
             async for trade in trades:
                 date, _, clock = format_time(trade.exchange_time).partition("-")
                 entry: Body = [(279, market.NEW), (269, market.TRADE), (278, trade.trade_id), (55, wish.symbol)]

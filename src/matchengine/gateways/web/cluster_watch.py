@@ -167,9 +167,9 @@ class ClusterStream(WebConnection):
         super().__init__(socket, backlog)
         self._watch = watch
 
-    async def _receive(self) -> None:
+    async def enter(self) -> None:
+        """See :class:`WebConnection`."""
         self._watch.subscribe(self._push_events)
-        await super()._receive()
 
     def _push_events(self, events: StreamEvents) -> None:
         self.push(events.texts)

@@ -72,8 +72,9 @@ class WebConnection(ABC):
 
     async def serve(self) -> None:
         """Read and write until the client has gone, or was dropped."""
-        await self._socket.accept()
         try:
+            await self.enter()
+            await self._socket.accept()
             async with asyncio.TaskGroup() as tasks:
                 self._directions = [tasks.create_task(self._read()), tasks.create_task(self._write())]
         finally:
@@ -130,14 +131,14 @@ class WebConnection(ABC):
         await asyncio.sleep(0)
 
     async def _read(self) -> None:
-        await self._receive()
-        if not self._has_ended:
-            self.drop()
-
-    async def _receive(self) -> None:
         # Anything but a text ends the connection.
         while (text := (await self._socket.receive()).get("text")) is not None and not self._has_ended:
             await self.received(text)
+        if not self._has_ended:
+            self.drop()
+
+    async def enter(self) -> None:  # noqa: B027 - an address need not name any
+        """Begin the subscriptions that the address names.  The handshake follows, which confirms them to the client."""
 
     @abstractmethod
     async def received(self, text: str) -> None:

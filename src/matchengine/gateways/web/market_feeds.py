@@ -233,7 +233,7 @@ class BookFeed(SharedFeed):
     """The book of a market.  Streams: ``depth``, ``depth5`` to ``depth20``, ``bookTicker``."""
 
     def __init__(self, reader: ExchangeReader, symbol: str) -> None:
-        super().__init__()
+        super().__init__(NOT_BEGUN)
         self.symbol = symbol
         self._reader = reader
         self._book: LiveBook = reader.follow(symbol)

@@ -44,16 +44,16 @@ class MarketStreams(WebConnection):
         self._is_combined = is_combined
         self._subscriptions: dict[str, _Subscription] = {}
 
-    async def _receive(self) -> None:
+    async def enter(self) -> None:
+        """See :class:`WebConnection`."""
         try:
             await self._subscribe_all(self._first)
         except (ApiError, MatchEngineError) as error:
             if _may_pass(error):
                 # Clients do not ask again for the streams of an address, but they connect again.
                 self.close(error.text if isinstance(error, ApiError) else "the cluster does not answer")
-                return
-            self._tell_error(error, None)
-        await super()._receive()
+            else:
+                self._tell_error(error, None)
 
     async def received(self, text: str) -> None:
         """See :class:`WebConnection`."""

@@ -62,7 +62,8 @@ F = TypeVar("F", bound="SharedFeed")
 class SharedFeed(ABC):
     """Follows something of the exchange from :meth:`start` to :meth:`stop`, and tells its subscribers.
 
-    ``sequence`` is how far it has come.
+    ``sequence`` is how far it has come.  A subscription is confirmed behind :meth:`catch_up`, so that it misses nothing
+    that happens after the confirmation.
     """
 
     def __init__(self, sequence: int = 0) -> None:
