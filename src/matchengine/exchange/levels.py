@@ -1,0 +1,87 @@
+"""The machine level from which each feature of the exchange is in force; docs/levels.md describes them.
+
+A number never changes: below it, answers, state and snapshots stay as they were.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: The highest level that this version can execute.
+NEWEST_LEVEL: Final = 7
+#: The lowest level that the kernel executes.  The reference book executes all.
+KERNEL_LEVEL: Final = 6
+
+#: Stops, icebergs, FOK, GTD, DAY, post-only, minimum quantity and self-trade prevention: the record of attributes.
+ORDER_ATTRIBUTES: Final = 1
+MASS_CANCEL: Final = 1
+#: Reports are numbered by instrument and by account, and the last price is kept.
+SEQUENCES: Final = 1
+
+#: Batches of rules and limits, with phases, auctions and positions.
+RULES_AND_LIMITS: Final = 2
+#: Trailing stops, pegs and OCO legs.
+LINKED_ORDERS: Final = 2
+#: An iceberg has at most ``MAX_PARTS`` parts.
+BOUNDED_ICEBERGS: Final = 2
+#: No command adds an account beyond ``MAX_ACCOUNTS``, and those that a mass cancel has added cannot trade.
+BOUNDED_ACCOUNTS: Final = 2
+CANCEL_TIMERS: Final = 2
+TEXT_IDS: Final = 2
+GRANTS: Final = 2
+#: Snapshots have the statistics of the day.
+STORED_STATISTICS: Final = 2
+
+#: Floating pegs, and orders for the close during the whole day.
+HIDDEN_ORDERS: Final = 3
+#: Tick tables; the price of an auction is on a step.
+TICK_TABLES: Final = 3
+TOP_ORDERS: Final = 3
+ANONYMOUS_INSTRUMENTS: Final = 3
+#: Instruments can be changed and delisted.
+RELISTING: Final = 3
+#: An operator can cancel the orders of all accounts in an instrument.
+OPERATOR_CANCEL: Final = 3
+#: A position limit counts open orders.
+OPEN_EXPOSURE: Final = 3
+UNLIMITED_REVOCATIONS: Final = 3
+
+GATEWAY_SESSIONS: Final = 4
+#: A band cancels what would not take part in its volatility auction, or everything if the instrument wants that.
+CANCELLING_BANDS: Final = 4
+#: FOK and minimum quantity do not count the reserve of an iceberg that would queue behind an order of the same owner.
+SURE_FILLS: Final = 4
+#: Post-only orders ignore hidden orders, floating pegs cannot be post-only, and only an allowed price is repriced.
+STRICT_POST_ONLY: Final = 4
+#: An order that is cancelled for its minimum quantity ends its other OCO leg.
+UNFILLED_LEGS: Final = 4
+#: A stop that is reached while orders are collected stays reached.
+STOPS_KEPT_IN_AUCTIONS: Final = 4
+#: Orders for the opening and for the close end with their own auction, and the latter at midnight.
+SEPARATE_AUCTIONS: Final = 4
+#: An amendment of a waiting stop is rejected for flags that would have no effect.
+STRICT_STOP_AMENDMENTS: Final = 4
+
+#: A band holds in both directions, and for floating pegs.
+TWO_SIDED_BANDS: Final = 5
+#: A stop stays reached whatever trades next.
+STOPS_KEPT_ALWAYS: Final = 5
+#: An amendment sets the self-trade prevention of a hidden order.
+AMENDED_PREVENTION: Final = 5
+#: Orders for the opening from below ``SEPARATE_AUCTIONS`` are marked as such when the level rises.
+MARKED_OPENING_ORDERS: Final = 5
+
+STATIC_BANDS: Final = 6
+#: The maximum notional also holds for orders without a price, and for sell orders at the best bid.
+MARKET_NOTIONAL: Final = 6
+
+#: A REPLACE may reduce wherever a REDUCE may, and name the self-trade prevention of a waiting stop.
+LENIENT_CHANGES: Final = 7
+#: An order for the close is reported as triggered when it joins the book.
+REPORTED_ADMISSIONS: Final = 7
+#: Snapshots have what full reports say about open orders, so all nodes write equal ones.
+RECORDED_ORDERS: Final = 7
+#: Grants also hold for the traders of gateways, and for the reports in answers.
+EVERY_ROUTE_LEVEL: Final = 7
+#: A session of a gateway can have ``began`` and ``cluster``.
+SCHEDULED_SESSIONS: Final = 7
