@@ -26,8 +26,9 @@ from hypothesis import strategies as st
 from matchengine.exchange import grants as grants_module
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.full_reports import unpack_full_reports
-from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_grants, pack_traders
+from matchengine.exchange.grants import LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_grants, pack_traders
 from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, OrdType, Reason

@@ -7,7 +7,7 @@ from kernel_builds import BUILDS
 from worked_examples import Market
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.types import LENIENT_CHANGES, REPORTED_ADMISSIONS
+from matchengine.exchange.levels import LENIENT_CHANGES, REPORTED_ADMISSIONS
 
 every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 

@@ -14,7 +14,8 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
-from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, AccountRange
+from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import at_leader

@@ -23,12 +23,11 @@ from matchengine.exchange.codec import (
     pack_batch_header,
 )
 from matchengine.exchange.layout import KIND_SESSIONS
+from matchengine.exchange.levels import SCHEDULED_SESSIONS
 from matchengine.exchange.types import MAX_INT64
 
 MAX_GATEWAY_SESSIONS: Final = 4_096
 MAX_NAME_BYTES: Final = 64
-#: The machine level from which on a session can have ``began`` and ``cluster``.
-SCHEDULED_SESSIONS: Final = 7
 
 #: epoch, then the numbers of :class:`GatewaySession`.
 _SESSION: Final = Struct("<5Q")

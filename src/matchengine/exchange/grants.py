@@ -29,13 +29,11 @@ from matchengine.exchange.layout import (
     KIND_TRADERS,
     VERSION,
 )
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, UNLIMITED_REVOCATIONS
 from matchengine.exchange.types import Reason
 
 #: The first and the last account.
 AccountRange: TypeAlias = tuple[int, int]
-
-#: From this level on, grants also hold for the traders of gateways, and for the reports in answers.
-EVERY_ROUTE_LEVEL: Final = 7
 
 #: How the client names of traders begin; the trader's name follows, up to a slash.
 TRADER: Final = "trader "
@@ -138,7 +136,7 @@ class Grants:
         after = _joined(before + named) if is_grant else _others(_joined(_others(before) + named))
         size = self._size + len(after) - len(before)
         most = MAX_RANGES if is_grant and not is_restored else MAX_SPLIT_RANGES
-        is_limited = level < 3 or (is_grant and not is_restored)
+        is_limited = level < UNLIMITED_REVOCATIONS or (is_grant and not is_restored)
         # A change that makes no more ranges is accepted even above the limit.
         if is_limited and size > max(self._size, most):
             return Reason.TOO_MANY_GRANTS
@@ -228,7 +226,7 @@ def read_grants(take: Callable[[int], bytes], level: int) -> Grants:
         head = take(_HEAD.size)
         name = take(head[1])
         (count,) = _COUNT.unpack(take(_COUNT.size))
-        if not count or (count > MAX_SPLIT_RANGES and level < 3):
+        if not count or (count > MAX_SPLIT_RANGES and level < UNLIMITED_REVOCATIONS):
             raise ValueError(f"snapshot: a trader has {count} ranges of accounts; 1 to {MAX_SPLIT_RANGES} are possible")
         batch = pack_batch_header(KIND_GRANTS, count) + head + name + take(count * _RANGE.size)
         if reason := grants.execute(batch, count, level, is_restored=True):

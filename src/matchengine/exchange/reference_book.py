@@ -9,6 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, KIND_RULES, MAX_ACCOUNTS, TERMS
+from matchengine.exchange.levels import LENIENT_CHANGES
 from matchengine.exchange.reference_records import (
     FOR_CLOSE,
     ReferenceCommand,
@@ -22,7 +23,6 @@ from matchengine.exchange.reference_trading import ReferenceTrading
 from matchengine.exchange.types import (
     A_DAY,
     GATEWAY_REASONS,
-    LENIENT_CHANGES,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
     MAX_PARTS,

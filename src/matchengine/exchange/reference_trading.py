@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.levels import REPORTED_ADMISSIONS
 from matchengine.exchange.reference_auction import auction_price
 from matchengine.exchange.reference_records import FOR_CLOSE, ReferenceCommand, ReferenceOrder, trailed
 from matchengine.exchange.reference_state import ReferenceState
 from matchengine.exchange.types import (
     MAX_INT64,
     MAX_SHARES,
-    REPORTED_ADMISSIONS,
     ExecType,
     OrdStatus,
     Phase,

@@ -10,7 +10,7 @@ import pytest
 
 from fix_client import FixClient
 from matchengine.cluster.processes import free_addresses
-from matchengine.exchange.types import LENIENT_CHANGES
+from matchengine.exchange.levels import LENIENT_CHANGES
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time

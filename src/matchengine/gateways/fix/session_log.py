@@ -6,7 +6,7 @@ import asyncio
 from typing import Final
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.gateway_sessions import SCHEDULED_SESSIONS
+from matchengine.exchange.levels import SCHEDULED_SESSIONS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient
 

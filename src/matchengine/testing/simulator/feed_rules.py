@@ -10,8 +10,9 @@ import msgspec
 from matchengine.exchange.codec import REPORT_BYTES, unpack_report
 from matchengine.exchange.full_reports import unpack_full_report
 from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.levels import REPORTED_ADMISSIONS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import REPORTED_ADMISSIONS, ExecType
+from matchengine.exchange.types import ExecType
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context

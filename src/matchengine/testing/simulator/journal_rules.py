@@ -12,7 +12,7 @@ from typing import Final
 
 from matchengine.errors import DataDirError
 from matchengine.exchange.codec import REPORT_BYTES
-from matchengine.exchange.types import RECORDED_ORDERS
+from matchengine.exchange.levels import RECORDED_ORDERS
 from matchengine.replication.raft.types import Index, Restored, ServerId
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.checkers import Checker

@@ -12,16 +12,8 @@ from msgspec.structs import asdict
 
 from matchengine.exchange.full_reports import Liquidity, unpack_full_reports
 from matchengine.exchange.layout import BOOK_UPDATE
-from matchengine.exchange.types import (
-    RECORDED_ORDERS,
-    ExecType,
-    OrdStatus,
-    OrdType,
-    Reason,
-    Side,
-    TimeInForce,
-    UpdateAction,
-)
+from matchengine.exchange.levels import RECORDED_ORDERS
+from matchengine.exchange.types import ExecType, OrdStatus, OrdType, Reason, Side, TimeInForce, UpdateAction
 from matchengine.venue.journal.records import MARK, ExecutedBatch
 
 RecordFields = Mapping[str, Any]

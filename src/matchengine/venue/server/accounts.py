@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.decimals import format_amount, format_average, format_quantity
-from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, MAX_TRADER_BYTES, TRADER, pack_grants
+from matchengine.exchange.grants import MAX_TRADER_BYTES, TRADER, pack_grants
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.types import CommandType, Limit
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole, Identity

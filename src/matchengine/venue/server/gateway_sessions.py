@@ -10,7 +10,6 @@ from matchengine.errors import ForbiddenError
 from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.gateway_sessions import (
     MAX_NAME_BYTES,
-    SCHEDULED_SESSIONS,
     GatewaySession,
     OrderedChange,
     SessionAction,
@@ -20,6 +19,7 @@ from matchengine.exchange.gateway_sessions import (
     read_answer,
 )
 from matchengine.exchange.grants import TRADER
+from matchengine.exchange.levels import SCHEDULED_SESSIONS
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb

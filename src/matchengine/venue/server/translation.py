@@ -34,13 +34,14 @@ from matchengine.exchange.decimals import (
     parse_quantity,
 )
 from matchengine.exchange.gateway_sessions import pack_ordered_changes
-from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, pack_traders
+from matchengine.exchange.grants import pack_traders
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import (
     KIND_ORDERS,
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.types import FLOATING, CommandType, ExecType, OrderFlag, OrdStatus, Reason, TimeInForce, Trail
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.util.answers import Answer, head, pieces
