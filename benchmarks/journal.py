@@ -15,7 +15,7 @@ from benchmarks.pages import Figures
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess
-from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.replication.backends.native.founding import restore_backup
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Entry

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from random_batches import random_batch
 
 from command_line import run_here
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import Side
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine

@@ -7,8 +7,8 @@ from typing import Final, final
 
 from matchengine import compat
 from matchengine.errors import NewerVersionError
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import NewerLayoutError, few_orders
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.replication.contracts.state_machine import Execution, finish
 from matchengine.replication.raft.types import Entry
@@ -25,9 +25,9 @@ class ExchangeStateMachine:
 
     newest_level: Final = NEWEST_LEVEL
 
-    def __init__(self, seed: int = 0, *, is_recorded: bool = False) -> None:
+    def __init__(self, seed: int = 0, *, is_recorded: bool = False, kernel: bool = True) -> None:
         """As :class:`MatchingEngine`; the cluster's feature level comes with the entries."""
-        self.engine = MatchingEngine(seed, level=0, is_recorded=is_recorded)
+        self.engine = MatchingEngine(seed, level=0, is_recorded=is_recorded, kernel=kernel)
 
     def apply(self, entries: Sequence[Entry]) -> list[bytes]:
         """Execute the batch of each entry, at the leader's stamp."""
@@ -91,12 +91,13 @@ class RecordedExchange(ExchangeStateMachine):
         *,
         retention: Retention | None = None,
         fs: FileSystem | None = None,
+        kernel: bool = True,
     ) -> None:
-        """``seed`` as in :class:`MatchingEngine`; the journal keeps ``history_bytes`` in memory.
+        """``seed`` and ``kernel`` as in :class:`MatchingEngine`; the journal keeps ``history_bytes`` in memory.
 
         With a ``retention``, a node puts the journal on the disk, which is ``fs`` if that is given.
         """
-        super().__init__(seed, is_recorded=True)
+        super().__init__(seed, is_recorded=True, kernel=kernel)
         compat.no_effect("feed_batches (history_batches)", is_used=history_batches != compat.FEED_BATCHES)
         self.keeper = JournalKeeper(self.engine, history_bytes, retention, fs)
         self.phases = PhaseChanges()
@@ -127,14 +128,17 @@ class RecordedExchange(ExchangeStateMachine):
         begun = engine.begin_few(self._screened(entry), entry.appended_at, granted, entry.index)
         if isinstance(begun, BatchExecution):
             return _RecordedExecution(self, entry, begun)
-        answer, updates = begun
-        self.record(entry, updates)
-        return answer if granted is None else engine.for_sender(answer, granted)
+        self.record(entry)
+        return begun
 
-    def record(self, entry: Entry, updates: tuple[bytes, ...]) -> None:
-        """Append the batch that the engine has just executed to the journal, with its book updates."""
+    def record(self, entry: Entry) -> None:
+        """Append the batch that the engine has just executed to the journal, and note the phases that it has begun."""
         engine, index = self.engine, entry.index
-        time, reports = engine.time, engine.take_full_reports()
+        time, reports, updates = engine.time, engine.take_full_reports(), engine.take_updates()
+        for number, phase in engine.take_phases():
+            instrument = engine.instrument(number)
+            assert instrument is not None
+            self.phases.add(instrument.symbol, BegunPhase(index, time, phase))
         marks = pack_marks(engine.take_sequences(), index, time)
         self.journal.append(
             ExecutedBatch(
@@ -163,13 +167,6 @@ class _RecordedExecution:
     def step(self) -> tuple[bytes, ...] | None:
         """As that of the engine; the last step writes the journal."""
         chunks = self._execution.step()
-        if chunks is None:
-            return None
-        exchange = self._exchange
-        engine = exchange.engine
-        for number, phase in engine.take_phases():
-            instrument = engine.instrument(number)
-            assert instrument is not None
-            exchange.phases.add(instrument.symbol, BegunPhase(self._entry.index, engine.time, phase))
-        exchange.record(self._entry, engine.take_updates())
+        if chunks is not None:
+            self._exchange.record(self._entry)
         return chunks

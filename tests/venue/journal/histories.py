@@ -9,9 +9,9 @@ from pathlib import Path
 from exchange_tools import instrument_batch
 from random_batches import random_batch
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
 from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.venue.journal import cursors
 from matchengine.venue.journal.journal import Journal

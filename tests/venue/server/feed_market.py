@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from matchengine.errors import CorruptionError, NewerVersionError
-from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.levels import Levels

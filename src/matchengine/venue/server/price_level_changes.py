@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from struct import Struct
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from matchengine.exchange.checksum import LEVELS, book_checksum
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.kernel.changed_prices import changed_prices
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.queries import Level
-from matchengine.exchange.types import Side
+from matchengine.exchange.types import Side, UpdateAction
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.book_changes import BookChanges, Reading
 from matchengine.venue.server.market_data import add_levels
@@ -25,6 +25,10 @@ _MOST_BYTES: Final = 1024 * 1024
 #: So many changed levels are never too many to be sent one by one.
 _FEW: Final = 100
 _LEVELS_PER_SLICE: Final = 1000
+#: The price of an auction, or of a hidden order, need not be one in the book.
+_BESIDE_THE_BOOK: Final = (UpdateAction.CROSSED, UpdateAction.UNSEEN)
+#: The action and the side of a book update as one number, and its price.
+_CHANGE: Final = Struct("<H14xq16x")
 
 #: Bids and asks.
 BothSides: TypeAlias = tuple[list[Level], list[Level]]
@@ -49,7 +53,7 @@ class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
         # Levels are sent as they are now, so the steps have to lead there.
         if steps and steps[-1].sequence != engine.book_sequence(instrument.number):
             return None
-        bids, asks = map(set, changed_prices(b"".join([step.records for step in steps])))
+        bids, asks = changed_prices(b"".join([step.records for step in steps]))
         count = len(bids) + len(asks)
         # Most levels of a busy book come and go: soon more of them have changed than it has.
         if count > _FEW and self._size(engine.depth(instrument.number, count)) < count:
@@ -70,6 +74,16 @@ class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
         response = pb.BookResponse()
         add_levels(response, instrument, *part)
         return response
+
+
+def changed_prices(updates: bytes) -> tuple[set[int], set[int]]:
+    """Those of the bids and those of the asks in packed book updates of one instrument."""
+    prices: dict[int, set[int]] = {Side.BUY: set(), Side.SELL: set()}
+    # Most updates repeat a price, and are dropped before the loop.
+    for head, price in set(_CHANGE.iter_unpack(updates)):
+        if head & 0xFF not in _BESIDE_THE_BOOK:
+            prices[head >> 8].add(price)
+    return prices[Side.BUY], prices[Side.SELL]
 
 
 def _levels_at(engine: MatchingEngine, number: int, bids: set[int], asks: set[int]) -> BothSides:

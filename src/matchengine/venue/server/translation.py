@@ -105,7 +105,7 @@ class Translator:
     def add_reports(self, response: pb.SubmitResponse, reports: bytes) -> None:
         """Add packed reports, whole ones, to an answer."""
         engine = engine_of(self._node)
-        names = ReportNames(engine.instrument, engine.client_ids.text)
+        names = ReportNames(engine.instrument, engine.text_id)
         # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
         add = response.reports.add
         for report in unpack_reports(reports):
@@ -374,7 +374,7 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.Order
         order_id=order.order_id,
         account=order.account,
         cl_ord_id=order.cl_ord_id,
-        text_id=engine.client_ids.text(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else "",
+        text_id=engine.text_id(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else "",
         symbol=instrument.symbol,
         side=cast("pb.Side", order.side),
         price=format_price(instrument, order.price) if order.price else "",

@@ -1,3 +1,0 @@
-from matchengine.exchange import recorder
-
-class Recorder(recorder.Recorder): ...
