@@ -30,10 +30,9 @@ BIN := $(VENV)/bin
 RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
 KERNEL := src/matchengine/exchange/kernel
-# Cython modules outside the kernel, which compile in seconds.
-STAND_ALONE := $(filter-out $(KERNEL)/%,$(shell find src -name '*.pyx' -o -name '*.pxd'))
+CYTHON := $(shell find src -name '*.pyx' -o -name '*.pxd')
 COMPILED := $(VENV)/.compiled
-# The demonstrations send so few orders that they need not wait for the compiler.  A compiled kernel has to be current.
+# The demonstrations send so few orders that the reference book will do.  A compiled kernel has to be current.
 DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))
 PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-constraint constraints.txt
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
@@ -73,17 +72,13 @@ ifeq ($(filter kernel,$(MAKECMDGOALS))$(wildcard $(KERNEL)/*.so),kernel)
 .PHONY: $(COMPILED)
 endif
 
-kernel: $(COMPILED) ## Compile the matching kernel and the Cython modules if their source has changed
+kernel: $(COMPILED) ## Compile the matching kernel and the other Cython modules if their source has changed
 
-# Python prefers the compiled module to the source beside it, so every target that runs code has to compile first.
-# New packages alone are no reason to compile again, unless the kernel cannot be loaded with them.
-$(COMPILED): $(STAMP) setup.py $(wildcard $(KERNEL)/*.py $(KERNEL)/*.pyx $(KERNEL)/*.pxd) $(STAND_ALONE)
-	@if [[ -n "$(filter-out $(STAMP) $(STAND_ALONE),$?)" ]] || ! $(BIN)/python -c "import matchengine.exchange.kernel.kernel"; then \
-		echo "make: compiling the matching kernel, which takes one to two minutes ..." && find src -name '*.so' -delete && \
-		$(BIN)/python setup.py --quiet build_ext --inplace; \
-	elif [[ "$?" != "$(STAMP)" ]]; then \
-		MATCHENGINE_KEEP_KERNEL=1 $(BIN)/python setup.py --quiet build_ext --inplace; \
-	fi
+# Every target that runs code has to compile first. New packages alone are no reason to do it again.
+$(COMPILED): setup.py $(CYTHON) | $(STAMP)
+	@echo "make: compiling the matching kernel ..."
+	@find src -name '*.so' -delete
+	@$(BIN)/python setup.py --quiet build_ext --inplace
 	@touch $@
 
 demo: $(DEMO_READY) ## Run three nodes under a stream of orders, and kill the leader half-way
@@ -196,7 +191,7 @@ bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance
 	$(BIN)/python -m benchmarks $(PARTS)
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS
-# compiles it for itself, which takes minutes.
+# compiles it for itself.
 wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with each in a fresh environment; PYTHONS="python3.12"
 	rm -rf dist && mkdir -p build
 	MATCHENGINE_COMPILE=0 $(BIN)/python -c "from setuptools.build_meta import build_sdist; build_sdist('dist')" &>build/sdist.txt
@@ -212,7 +207,7 @@ lowest: $(COMPILED) ## Run tests with the lowest versions of packages that pypro
 	$(BIN)/python tests/house/try_lowest.py
 
 install: ## Install the commands into PREFIX (default ~/.local)
-	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes a few minutes ..."
+	@echo "make: installing into $(PREFIX) and compiling the matching kernel ..."
 	$(PYTHON) -m venv $(PREFIX)/share/matchengine
 	$(PREFIX)/share/matchengine/bin/python -m pip install --quiet --disable-pip-version-check \
 		-c constraints.txt --upgrade pip

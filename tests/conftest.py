@@ -43,7 +43,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Refuse to test a compiled kernel that is older than its source: Python would prefer it; let SIGINT interrupt."""
+    """Refuse to test a compiled kernel that is older than its source; let SIGINT interrupt."""
     if is_stale():
         pytest.exit("the compiled kernel is older than its source; run make kernel", returncode=1)
     # What a script starts in the background ignores SIGINT, and so would every process that a test interrupts.

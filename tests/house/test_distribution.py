@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -52,6 +53,25 @@ def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     page = (path for path in (ROOT / "src" / "matchengine" / "gateways" / "web" / "page").rglob("*") if path.is_file())
     assert inside >= {str(path.relative_to(ROOT / "src")) for path in page}
     assert not any(name.endswith(".so") for name in inside)
+
+
+@pytest.mark.parametrize(("choice", "status"), [("", 0), ("1", 1)])
+def test_a_build_without_a_compiler_goes_on_unless_it_has_to_compile(tmp_path, choice, status):
+    shutil.copy(ROOT / "setup.py", tmp_path)
+    (package := tmp_path / "src" / "small").mkdir(parents=True)
+    (package / "__init__.py").touch()
+    (package / "module.pyx").touch()
+    built = subprocess.run(
+        [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
+        cwd=tmp_path,
+        env={**os.environ, "MATCHENGINE_COMPILE": choice, "CC": "no-such-compiler"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert built.returncode == status, built.stderr
+    assert ("no-such-compiler" if status else "plain Python will run") in built.stderr
+    assert not list(package.glob("*.so"))
 
 
 def test_every_command_is_installed():

@@ -11,26 +11,26 @@ ROOT = Path(__file__).resolve().parents[2]
 KERNEL = "src/matchengine/exchange/kernel"
 #: Stands for the Python of .venv, and writes down what it was to run.
 PYTHON = """#!/bin/sh
-echo "$MATCHENGINE_KEEP_KERNEL $*" >>ran
+echo "$*" >>ran
 """
 INSTALLED = (".venv/.runnable", ".venv/.installed", ".venv/.compiled")
-SOURCE, MODULE = f"{KERNEL}/kernel.py", f"{KERNEL}/kernel.so"
-STAND_ALONE = "src/matchengine/exchange/fast_recorder"
+SOURCE, MODULE = f"{KERNEL}/kernel.pyx", f"{KERNEL}/kernel.so"
+OTHER = "src/matchengine/exchange/loops.pyx"
 
 
 @pytest.mark.parametrize(
     ("target", "touched", "compiles"),
     [
-        ("kernel", INSTALLED, "all"),
-        ("kernel", (*INSTALLED, MODULE), ""),
-        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_path.pyx"), "all"),
-        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/fast_state.pxd"), "all"),
-        ("kernel", (*INSTALLED, MODULE, f"{STAND_ALONE}.pyx"), "others"),
-        ("kernel", (*INSTALLED, MODULE, f"{STAND_ALONE}.pxd"), "others"),
-        ("kernel", (f"{STAND_ALONE}.pyx", *INSTALLED, MODULE), ""),
-        ("demo", INSTALLED[:1], ""),
-        ("demo-web", INSTALLED[:1], ""),
-        ("demo", (*INSTALLED, MODULE, SOURCE), "all"),
+        ("kernel", INSTALLED, 1),
+        ("kernel", (*INSTALLED, MODULE), 0),
+        ("kernel", (*INSTALLED, MODULE, SOURCE), 1),
+        ("kernel", (*INSTALLED, MODULE, f"{KERNEL}/orders.pxd"), 1),
+        ("kernel", (*INSTALLED, MODULE, OTHER), 1),
+        ("kernel", (OTHER, *INSTALLED, MODULE), 0),
+        ("kernel", (*INSTALLED, MODULE, ".venv/.installed"), 0),
+        ("demo", INSTALLED[:1], 0),
+        ("demo-web", INSTALLED[:1], 0),
+        ("demo", (*INSTALLED, MODULE, SOURCE), 1),
     ],
 )
 def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target, touched, compiles):
@@ -46,4 +46,4 @@ def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target,
     subprocess.run(["make", target], cwd=tmp_path, check=True, capture_output=True)
     ran = tmp_path / "ran"
     builds = [line for line in ran.read_text().splitlines() if "build_ext" in line] if ran.exists() else []
-    assert "".join("others" if line.startswith("1 ") else "all" for line in builds) == compiles
+    assert len(builds) == compiles

@@ -49,7 +49,7 @@ def python_of(package: Path) -> str:
 
 def try_package(package: Path) -> str:
     """What has happened; raises CalledProcessError or AssertionError if the package is of no use."""
-    # Compiling takes minutes, so the kernel of the source archive stays plain.  Nothing of this checkout is imported.
+    # The source archive is installed as where no compiler is.  Nothing of this checkout is imported.
     # Python compiles what is used when it is first used.
     environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
     with tempfile.TemporaryDirectory(prefix="matchengine-package-") as directory:

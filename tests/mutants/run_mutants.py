@@ -49,7 +49,9 @@ PARTS = {
     "storage": Part("src/matchengine/replication/storage", ("tests/replication/storage",), 40),
     "sessions": Part("src/matchengine/replication/sessions", ("tests/replication/sessions",), 30),
     "exchange": Part("src/matchengine/exchange", ("tests/exchange",), 50),
-    "kernel": Part("src/matchengine/exchange/kernel", ("tests/exchange/test_random_batches.py", "tests/exchange"), 60),
+    "reference": Part(
+        "src/matchengine/exchange/reference", ("tests/exchange/test_random_batches.py", "tests/exchange"), 60
+    ),
     "client": Part(
         "src/matchengine/replication/client",
         ("tests/replication/client", "tests/replication/server", "tests/venue"),
@@ -57,10 +59,7 @@ PARTS = {
     ),
 }
 
-#: The tests compare the exchange with this code; nodes do not run it.
-ORACLES = "reference_*.py"
-#: A compiled kernel is left out, too: Python would prefer it to a changed source.
-LEFT_OUT = shutil.ignore_patterns(".*", "*.so", "*.egg-info", "__pycache__", "build", "dist")
+LEFT_OUT = shutil.ignore_patterns(".*", "*.egg-info", "__pycache__", "build", "dist")
 #: Tests of planted bugs expect a fault, and have one more.
 SELECTED = "not planted_bug and not broken_rule"
 #: For one test: a mutant may make it wait for something that never comes, and a busy machine makes all of them slow.
@@ -89,7 +88,7 @@ class Mutant(NamedTuple):
 def ranked(part: Part) -> list[Mutant]:
     """All mistakes that could be made in the part's sources, in their fixed order."""
     paths = sorted((ROOT / part.sources).glob("*.py"))
-    files = [path.relative_to(ROOT) for path in paths if not path.match(ORACLES)]
+    files = [path.relative_to(ROOT) for path in paths]
     found = [Mutant(str(file), each) for file in files for each in mistakes((ROOT / file).read_bytes())]
     return sorted(found, key=lambda mutant: mutant.mistake.rank)
 
@@ -118,7 +117,6 @@ class Tree:
             "PYTHONPATH": os.pathsep.join([str(directory / "src"), str(HERE)]),
             "PYTHONDONTWRITEBYTECODE": "",
             "MATCHENGINE_DATA": str(data),
-            "MATCHENGINE_REQUIRE_COMPILED": "0",
         }
 
     @contextmanager

@@ -123,11 +123,9 @@ _LIMITS: Final[dict[int, int]] = {
 def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
     """What precedes the state in a snapshot; ``statistics`` are packed records."""
     header = _HEADER.pack(_MAGIC, level + 1, time)
-    return (
-        header + _COUNT.pack(len(statistics) // STATISTICS.size) + statistics
-        if level >= levels.STORED_STATISTICS
-        else header
-    )
+    if level < levels.STORED_STATISTICS:
+        return header
+    return header + _COUNT.pack(len(statistics) // STATISTICS.size) + statistics
 
 
 def encode_head(last_order_id: int, last_trade_id: int, instruments: Sequence[Instrument]) -> bytes:
