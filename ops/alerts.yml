@@ -79,7 +79,7 @@ groups:
         expr: matchengine_kernel_is_compiled == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} runs the matching kernel as plain Python"
+          summary: "{{ $labels.instance }} matches orders in plain Python"
           action: Install a wheel with the compiled kernel, or a C compiler before the installation.
 
       - alert: MatchengineFollowerBehind

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import shutil
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -21,6 +22,7 @@ from fleet import Fleet, VersionedNode
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
+from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.contracts.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
@@ -478,3 +480,45 @@ def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_pa
             await cluster.stop()
 
     asyncio.run(scenario())
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled; run `make kernel`")
+def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, machine_level_6_program):
+    plain = shutil.copytree(NEW, tmp_path / "plain", ignore=shutil.ignore_patterns("*.so"))
+    cluster = Fleet(3, tmp_path, NEW)
+    kernel, reference, released = cluster.nodes
+    kernel._options += ["--feature-level", "3.5"]
+    reference.program, released.program = plain, machine_level_6_program
+
+    async def is_warned():
+        return "the cluster is at 5; run matchengine cluster upgrade" in kernel.log.read_text()
+
+    async def rise(trader, level):
+        await trader.progress()
+        await agree(cluster, trader)
+        code, printed = await matchengine("cluster", "upgrade", "--addresses", ",".join(cluster.addresses))
+        assert (code, printed.split()[:3]) == (0, ["feature", "level", str(level)]), printed
+        await trader.progress()
+        await agree(cluster, trader)
+
+    async def scenario():
+        try:
+            client = await founded(cluster)
+            await cluster.until("the node says why it is slow", is_warned)
+            trader = Trader(client)
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(trader.run())
+                await rise(trader, Levels(3, 6))
+                await cluster.move(released, NEW)
+                await rise(trader, NEWEST)
+                trader.stop()
+            trader.assert_each_order_once()
+            await client.close()
+        finally:
+            await cluster.stop()
+
+    asyncio.run(scenario())
+    assert "kernel of the exchange: plain Python" in reference.log.read_text()
+    # A higher level is of no use to the one, and the other is at 6 once it has read its log again.
+    assert "cluster upgrade" not in reference.log.read_text() + released.log.read_text()

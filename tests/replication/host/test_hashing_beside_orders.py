@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.exchange import matching_engine
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.sessions import SessionMachine
@@ -24,18 +24,18 @@ pytestmark = pytest.mark.integration
 
 def test_an_order_is_executed_during_a_hash_and_is_not_in_it(tmp_path, monkeypatch):
     (address,) = free_addresses(1)
-    has_begun, may_end, blocks = threading.Event(), threading.Event(), matching_engine._blocks
+    has_begun, may_end, state = threading.Event(), threading.Event(), MatchingEngine._state
 
-    def held_back(frozen):
+    def held_back(chunks):
         has_begun.set()
         may_end.wait()
-        yield from blocks(frozen)
+        yield from chunks
 
     async def trade(client, cluster):
         await client.add_instrument("ACME", "1", "1")
         await client.new_order("ACME", BUY, "1", "5", cl_ord_id=1)
         before = await cluster.Status(StatusRequest(state_hash=True))
-        monkeypatch.setattr(matching_engine, "_blocks", held_back)
+        monkeypatch.setattr(MatchingEngine, "_state", lambda *arguments: held_back(state(*arguments)))
         hashing = cluster.Status(StatusRequest(state_hash=True))
         assert await asyncio.to_thread(has_begun.wait, 60)
         await client.cancel(1)

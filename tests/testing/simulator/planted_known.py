@@ -73,8 +73,8 @@ from plants import (
     write_frame,
 )
 
-from matchengine.exchange import matching_engine as engine
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout
 from matchengine.replication.client.leader_search import LeaderSearch
 from matchengine.replication.raft import follower, quorum, raft, replication
@@ -167,9 +167,9 @@ KNOWN = (
             replaced(Leadership, "_advance_commit", count_themselves), (F.MEMBERSHIP,),
             habits=like(fault_gap_us=150 * MS, think_us=200 * MS), seed=10),
     Planted("apply iterates over a set", "", "state-machine safety",
-            around(MatchingEngine, "_begin_orders", execute_as_a_set), ()),
+            around(MatchingEngine, "_orders_in", execute_as_a_set), ()),
     Planted("the order of a queue is lost in the snapshot", "", "clear stop",
-            replaced(engine, "_blocks", orders_by_name), LAGGING, habits=short_logs, seed=3),
+            around(ExchangeSnapshotReader, "orders", orders_by_name), LAGGING, habits=short_logs, seed=3),
     Planted("a repeated command is executed again", "hashicorp/raft#128", "exactly once",
             around(SessionMachine, "_command", execute_again), ELECTIONS, seed=4),
     Planted("a repeated command gets another answer", "thesis 6.3", "acknowledged commands kept",

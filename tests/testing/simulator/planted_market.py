@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from planting import F, Planted, edited, like, never, nothing, replaced, steady
+from planting import F, Planted, edited, like, steady
 
 from matchengine.exchange.grants import Grants
 from matchengine.exchange.instruments import ratios
@@ -30,11 +30,13 @@ MARKET = (
             (F.KILL,), habits=trading),
     # --- instruments ---
     Planted("an instrument is delisted with its orders", "", "listed instruments",
-            replaced(MatchingEngine, "_has_orders", never), (F.KILL,), habits=trading, seed=10),
+            edited(MatchingEngine._relist, {"self._books.has_orders(listed.number)": "False"}),
+            (F.KILL,), habits=trading, seed=10),
     Planted("positions keep their numbers when the lot changes", "", "listed instruments",
             edited(ratios, {"Unit.LOTS: lot": "Unit.LOTS: (1, 1)"}), (F.KILL,), habits=trading, seed=9),
     Planted("the sequence begins anew when a symbol is listed again", "", "feeds",
-            replaced(MatchingEngine, "_continue_sequence", nothing), (F.KILL,), habits=trading, seed=9),
+            edited(MatchingEngine._define, {"0 if before is None else before.number": "0"}),
+            (F.KILL,), habits=trading, seed=9),
     Planted("subscribers leave a delisted instrument before its end", "", "feeds",
             edited(has_ended, {" and sequence >= engine.book_sequence(instrument)": ""}),
             (F.KILL,), habits=trading, seed=18),

@@ -20,9 +20,10 @@ from planting import (
     steady_short,
     steady_tiny,
 )
-from plants import go_on_in_a_new_session, read_what_is_here
+from plants import go_on_in_a_new_session, passed_over, read_what_is_here
 
-from matchengine.exchange.matching_engine import MatchingEngine, _load_settings
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.ingress import linearizable_read
@@ -167,16 +168,16 @@ NODE = (
             edited(MatchingEngine.restore, {"reader.time,": "self._time,"}), (F.SUCCESSION,), habits=steady_short,
             seed=1),
     Planted("trades are counted anew after a restore", "", "state-machine safety",
-            edited(MatchingEngine.restore, {"reader.last_order_id, reader.last_trade_id": "reader.last_order_id, 0"}),
+            edited(ExchangeSnapshotReader.__init__, {"= counters": "= counters[0], 0, counters[2]"}),
             (F.SUCCESSION,), habits=steady_short, seed=1),
     Planted("restored orders do not end", "", "state-machine safety",
-            edited(MatchingEngine.restore, {"kernel.load_endings(block)": "pass"}), (F.SUCCESSION,),
+            around(ExchangeSnapshotReader, "endings", passed_over), (F.SUCCESSION,),
             habits=steady_short, seed=1),
     Planted("the rules of instruments are not restored", "", "clear stop",
-            edited(_load_settings, {"kernel.load_rules(reader.rules())": "reader.rules()"}), (F.SUCCESSION,),
+            around(ExchangeSnapshotReader, "rules", passed_over), (F.SUCCESSION,),
             habits=steady_short, seed=3),
     Planted("cancellations at a later time are not restored", "", "state-machine safety",
-            edited(_load_settings, {"kernel.load_timers(reader.timers())": "reader.timers()"}),
+            around(ExchangeSnapshotReader, "timers", passed_over),
             (F.SUCCESSION,), habits=steady_short, seed=1),
     # --- feeds ---
     Planted("a feed repeats what a subscriber knows", "", "feeds",

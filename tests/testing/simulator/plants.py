@@ -15,7 +15,7 @@ from planting import nothing
 from matchengine.errors import MatchEngineError, RefusedError, SessionExpiredError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.snapshot import ORDER
+from matchengine.exchange.snapshot import ORDER, ExchangeSnapshotReader
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
 from matchengine.replication.client.contracts import CallFailure
 from matchengine.replication.client.failover import SessionDriver
@@ -312,19 +312,27 @@ HOSTS: WeakKeyDictionary[SessionMachine, Any] = WeakKeyDictionary()
 SALTS = count(1)
 
 
-def execute_as_a_set(original: Callable[..., Any], self: MatchingEngine, batch: bytes) -> Any:
+def execute_as_a_set(original: Callable[..., Any], self: MatchingEngine, *arguments: Any) -> bytes | None:
     """As a set of byte strings would give them: every process has its own hash seed."""
+    if (batch := original(self, *arguments)) is None:
+        return None
     salt = self.__dict__.setdefault("salt", next(SALTS))
     head, body = batch[: BATCH_HEADER.size], batch[BATCH_HEADER.size :]
     records = {body[at : at + COMMAND.size] for at in range(0, len(body), COMMAND.size)}
-    return original(self, head + b"".join(sorted(records, key=lambda r: zlib.crc32(r, salt))))
+    return head + b"".join(sorted(records, key=lambda r: zlib.crc32(r, salt)))
 
 
-def orders_by_name(frozen: Any) -> Iterator[bytes]:
+def orders_by_name(original: Callable[..., Any], reader: ExchangeSnapshotReader) -> Iterator[tuple[int, bytes, bytes]]:
     """Each level of a snapshot in the order of the clients' names."""
-    while (block := frozen.next_block()) is not None:
-        orders = sorted(ORDER.iter_unpack(block[4:]), key=itemgetter(3, 1))
-        yield block[:4] + b"".join(ORDER.pack(*order) for order in orders)
+    for instrument, block, terms in original(reader):
+        orders = sorted(ORDER.iter_unpack(block), key=itemgetter(3, 1))
+        yield instrument, b"".join(ORDER.pack(*order) for order in orders), terms
+
+
+def passed_over(original: Callable[..., Any], reader: ExchangeSnapshotReader) -> Iterator[Any]:
+    """A part of a snapshot is read, and not used."""
+    list(original(reader))
+    return iter(())
 
 
 def execute_again(

@@ -176,7 +176,7 @@ async def test_the_price_of_a_sweep(market, exchange_node, side, quantity, amoun
 
 
 async def test_a_quote_that_reaches_many_levels_is_taken_on_a_thread(market, exchange_node, monkeypatch):
-    monkeypatch.setattr(matchengine.exchange.matching_engine, "_LEVELS", 2)
+    monkeypatch.setattr(matchengine.exchange.matching_engine, "_PAGE", 2)
     async with market(LADDER) as stub:
         for quantity, amount, looks in (
             ("30", "30.00", 0),

@@ -57,6 +57,8 @@ _ORDER_ENTRY: Final = (0.0, 0.0, 0.5, 1.0)
 USUAL_WORK: Final = (200, 40_000)
 #: The share of clusters whose journals are on disk; more of them would make a seed much dearer.
 _JOURNALS: Final = 0.4
+#: The share of nodes that stay on the reference book, as where nothing is compiled.
+_REFERENCE_BOOKS: Final = 0.15
 
 
 @dataclass(frozen=True)
@@ -149,11 +151,14 @@ class Context:
         #: That of the nodes' journals; None if there are none on disk.
         self.retention: Retention | None = retention if is_on_disk else None
 
-    def machine_on(self, files: FileSystem) -> StateMachine:
+    def machine_on(self, files: FileSystem, node: str) -> StateMachine:
         """A new machine for a node with these files."""
-        if self.retention is None:
+        if type(self.workload) is not ExchangeWorkload:
             return self.workload.machine()
-        return RecordedExchange(history_bytes=self.journal_memory, retention=self.retention, fs=files)
+        kernel = not self.stream("books", node).happens(_REFERENCE_BOOKS)
+        if self.retention is None:
+            return RecordedExchange(kernel=kernel)
+        return RecordedExchange(history_bytes=self.journal_memory, retention=self.retention, fs=files, kernel=kernel)
 
     def _choose_delays(self, chance: Chance) -> None:
         self.limits["max_lag_ticks"] = chance.choice((0, 2, 2, 2, 5))

@@ -221,7 +221,7 @@ class SimulatedProcess:
             restored = first
         self.observer.started(self, restored)
         #: The workload's machine.
-        self.user = context.machine_on(host.disk.files)
+        self.user = context.machine_on(host.disk.files, host.id)
         if isinstance(self.user, RecordedExchange):
             self.keeper = self.user.keeper
             self.keeper.open(f"/{host.id}", host.id, str)

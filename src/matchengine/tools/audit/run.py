@@ -204,7 +204,6 @@ def _executed(exchange: ExchangeStateMachine, kept: ExecutedBatch) -> ExecutedBa
     level = max(kept.level, engine.level)
     entry = Entry(kept.index, 0, data=kept.command, appended_at=kept.appended_at, level=level, client=kept.client)
     exchange.apply([entry])
-    engine.take_phases()
     return msgspec.structs.replace(
         kept,
         level=level,

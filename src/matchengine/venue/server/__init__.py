@@ -15,7 +15,7 @@ from matchengine.venue.server.batches import check_layout
 from matchengine.venue.server.journal_pages import JournalPages
 from matchengine.venue.server.journal_upkeep import keep_up
 from matchengine.venue.server.market_data import add_market_data
-from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of
+from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of, warn_of_reference_book
 from matchengine.venue.server.order_entry import add_order_entry
 from matchengine.venue.server.subscribers import Subscribers
 
@@ -35,6 +35,7 @@ def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     checked = strict(server)
     if node.config.metrics:
         add_exchange_metrics(node)
+    node.run_until_stopped(warn_of_reference_book(node))
     return (
         *add_sessions(node, checked),
         *_add_exchange_machine(node, checked),

@@ -1,0 +1,36 @@
+"""A node says when the cluster's level keeps it on the reference book."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from matchengine.errors import NotLeaderError
+from matchengine.venue.server import node_exchange
+
+
+class LateNode:
+    """It is at level 0 until it finds a leader, at the second attempt, and catches up."""
+
+    applied = 1
+
+    def __init__(self, level):
+        self.level, self.reads, self._current = 0, 0, level
+
+    async def read_index(self):
+        self.reads += 1
+        if self.reads == 1:
+            raise NotLeaderError
+        self.level = self._current
+
+
+@pytest.mark.parametrize(("level", "is_compiled", "warnings"), [(5, True, 1), (6, True, 0), (5, False, 0)])
+def test_only_a_level_that_is_in_force_and_keeps_the_kernel_away_is_warned_of(
+    monkeypatch, caplog, level, is_compiled, warnings
+):
+    monkeypatch.setattr(node_exchange, "_LEVEL_POLL_S", 0)
+    monkeypatch.setattr(node_exchange, "IS_COMPILED", is_compiled)
+    monkeypatch.setattr(node_exchange, "level_of", lambda node: node.level)
+    asyncio.run(node_exchange.warn_of_reference_book(LateNode(level)))
+    assert caplog.text.count("the cluster is at 5; run matchengine cluster upgrade") == len(caplog.records) == warnings
