@@ -12,8 +12,6 @@ from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Final
 
-from matchengine.exchange.aged_texts import AgedTexts, Key
-
 #: As FIX, Binance and Coinbase clients use them.
 MAX_TEXT_ID: Final = 36
 #: Numbers of texts begin here.
@@ -58,60 +56,8 @@ def pack_text(account: int, text: str) -> bytes:
     return _TEXT.pack(account, len(text)) + text.encode()
 
 
-class ClientIds:
-    """The texts of the accounts' latest orders, and of all open ones.
-
-    ``is_open`` tells whether an account has an open order with a number.
-    """
-
-    def __init__(self, is_open: Callable[[int, int], bool]) -> None:
-        self._is_open = is_open
-        self._texts = AgedTexts()
-
-    def restored(self, blocks: Iterator[bytes]) -> ClientIds:
-        """Those of a snapshot; ValueError for any that cannot be."""
-        ids = ClientIds(self._is_open)
-        for block in blocks:
-            found = _split(block)
-            expected = len(ids._texts) + len(found or ())
-            ids._texts.add(found or ())
-            if found is None or len(ids._texts) != expected:
-                raise ValueError("snapshot: a block has an invalid or repeated client id")
-        return ids
-
-    def add(self, records: bytes) -> bool:
-        """Learn texts; False, and no change, if the records are malformed."""
-        found = _split(records)
-        if found is None:
-            return False
-        self._texts.add(found)
-        self._forget(len(found))
-        return True
-
-    def _forget(self, added: int) -> None:
-        """Drop the oldest texts, but for those of open orders."""
-        # Twice as many as have come, so that this ends soon and gets on even if most are open.
-        oldest = self._texts.take_oldest(min(len(self._texts) - REMEMBERED, 2 * added))
-        is_open = self._is_open
-        self._texts.add([(key, text) for key, text in oldest if is_open(*key)])
-
-    def text(self, account: int, number: int) -> str:
-        """The text of a client order id, or "" if it is not known any more."""
-        if number < FIRST_TEXT:
-            return str(number) if number else ""
-        return self._texts.get((account, number)).decode()
-
-    def blocks(self) -> Iterator[bytes]:
-        """All texts as they are now, as snapshots have them."""
-        texts: list[tuple[Key, bytes]] = []
-        # Piece by piece, because no other thread can run while a list is made.
-        for some in self._texts.spans():
-            texts += some
-        return _blocks(texts)
-
-
-def _split(records: bytes) -> list[tuple[Key, bytes]] | None:
-    """The key and the text of each record, or None if any is malformed."""
+def unpack_texts(records: bytes) -> list[tuple[tuple[int, int], str]] | None:
+    """((account, number), text) of each record, or None if any is malformed."""
     accounts, texts = [], []
     at, head, unpack = 0, _TEXT.size, _TEXT.unpack_from
     last = len(records) - head
@@ -123,19 +69,14 @@ def _split(records: bytes) -> list[tuple[Key, bytes]] | None:
     # Decimal numbers are their own texts, so they need no record.
     if at != len(records) or not all(map(_IS_TEXT, texts)) or any(map(_is_number, filter(bytes.isdigit, texts))):
         return None
-    return [*zip(zip(accounts, map(_number, texts), strict=True), texts, strict=True)]
-
-
-def _blocks(texts: list[tuple[Key, bytes]]) -> Iterator[bytes]:
-    for start in range(0, len(texts), _TEXTS_PER_BLOCK):
-        some = texts[start : start + _TEXTS_PER_BLOCK]
-        block = b"".join([_TEXT.pack(account, len(text)) + text for (account, _), text in some])
-        yield _SIZE.pack(len(block)) + block
-    yield _SIZE.pack(0)
+    return [*zip(zip(accounts, map(_number, texts), strict=True), map(bytes.decode, texts), strict=True)]
 
 
 def read_blocks(take: Callable[[int], bytes]) -> Iterator[bytes]:
-    """The records of each block that :meth:`ClientIds.blocks` has written; ``take`` reads so many bytes."""
+    """The records of each block in a snapshot, which has a u32 size before it and 0 behind the last one.
+
+    ``take`` reads so many bytes.
+    """
     while size := _SIZE.unpack(take(_SIZE.size))[0]:
         # Before anything is read: a damaged size must not ask for gigabytes.
         if size > _TEXTS_PER_BLOCK * (_TEXT.size + MAX_TEXT_ID):

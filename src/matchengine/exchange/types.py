@@ -18,12 +18,6 @@ MAX_PARTS = 100
 MAX_SHARES = 1000
 #: Steps of prices of one instrument.
 MAX_RANGES = 32
-#: From this machine level on, a REPLACE may reduce wherever a REDUCE may, and name the prevention of a waiting stop.
-LENIENT_CHANGES = 7
-#: The machine level from which an order for the close is reported as triggered when it joins the book.
-REPORTED_ADMISSIONS = 7
-#: From this machine level on, snapshots have what full reports say about open orders, so all nodes write equal ones.
-RECORDED_ORDERS = 7
 
 
 class Side(IntEnum):

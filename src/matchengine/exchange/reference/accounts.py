@@ -1,0 +1,124 @@
+"""Reserve and settle: what accounts have open, what they have traded, and their limits."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.layout import MAX_ACCOUNTS
+from matchengine.exchange.queries import Position
+from matchengine.exchange.reference.orders import BUY, Order
+from matchengine.exchange.reference.queues import Queues
+from matchengine.exchange.types import Limit, Reason
+
+NO_POSITION: Final = Position(0, 0, 0, 0, 0, 0, 0, 0)
+#: The limits that hold in one instrument, and their fields of a position.
+INSTRUMENT_LIMITS: Final[dict[int, str]] = {
+    Limit.MAX_ORDER_QUANTITY: "max_order_quantity",
+    Limit.MAX_ORDER_AMOUNT: "max_order_amount",
+    Limit.MAX_POSITION: "max_position",
+}
+
+_SECOND_NS: Final = 10**9
+_MILLION: Final = 1_000_000
+
+
+class Accounts:
+    """All by the numbers of the accounts."""
+
+    def __init__(self) -> None:
+        #: The number of the last report, in the order in which accounts were admitted.
+        self.sequences: dict[int, int] = {}
+        #: Those that were admitted beyond MAX_ACCOUNTS.
+        self.excess: set[int] = set()
+        #: By account and limit, for those that hold in all instruments.
+        self.limits: dict[tuple[int, int], int] = {}
+        #: By account and instrument, for each with a limit or a settled fill, the oldest first.
+        self.positions: dict[tuple[int, int], Position] = {}
+        #: The accounts whose orders are all cancelled at a time, by that time.
+        self.timers: Queues[int] = Queues()
+        self._timer_of: dict[int, int] = {}
+        #: The open quantity, by account, instrument and side.
+        self.reserved: dict[tuple[int, int, int], int] = {}
+
+    def admit(self, account: int) -> None:
+        """Let an account be part of the state."""
+        if account not in self.sequences:
+            if len(self.sequences) >= MAX_ACCOUNTS:
+                self.excess.add(account)
+            self.sequences[account] = 0
+
+    def set_timer(self, account: int, time: int) -> None:
+        """Set when all orders of an account are cancelled; 0 for never."""
+        if before := self._timer_of.pop(account, 0):
+            self.timers.remove(before, account)
+        if time:
+            self._timer_of[account] = time
+            self.timers.add(time, account, account)
+
+    # --- limits ----------------------------------------------------------------------------
+
+    def limit(self, account: int, limit: int) -> int:
+        """The value of a limit that holds in all instruments, or 0."""
+        return self.limits.get((account, limit), 0)
+
+    def position(self, account: int, instrument: int) -> Position:
+        """What an account has traded in an instrument, with its limits there."""
+        return self.positions.get((account, instrument), NO_POSITION)
+
+    def set_limit(self, account: int, instrument: int, limit: int, value: int) -> None:
+        """Set a limit in an instrument, or in all (0)."""
+        self.admit(account)
+        if instrument:
+            changes = {INSTRUMENT_LIMITS[limit]: value}
+            self.positions[account, instrument] = msgspec.structs.replace(self.position(account, instrument), **changes)
+        else:
+            self.limits[account, limit] = value
+
+    def have_one_owner(self, account: int, other: int) -> bool:
+        """Whether self-trade prevention keeps the orders of two accounts apart."""
+        return account == other or 0 < self.limit(account, Limit.GROUP) == self.limit(other, Limit.GROUP)
+
+    def count_message(self, account: int, time: int) -> Reason:
+        """Count a new order or a change, unless the account has sent too many within this second."""
+        most = self.limit(account, Limit.MAX_RATE)
+        if not most:
+            return Reason.NONE
+        if self.limit(account, Limit.SECOND) != time // _SECOND_NS:
+            self.limits[account, Limit.SECOND], self.limits[account, Limit.RATE] = time // _SECOND_NS, 0
+        if (sent := self.limit(account, Limit.RATE)) >= most:
+            return Reason.TOO_FAST
+        self.limits[account, Limit.RATE] = sent + 1
+        return Reason.NONE
+
+    # --- reserve ---------------------------------------------------------------------------
+
+    def reserve(self, order: Order, quantity: int) -> None:
+        """Note that an order has so much more open, or less."""
+        place = order.account, order.instrument, order.side
+        if total := self.reserved.get(place, 0) + quantity:
+            self.reserved[place] = total
+        else:
+            del self.reserved[place]
+
+    # --- settle ----------------------------------------------------------------------------
+
+    def settle(self, order: Order, price: int, quantity: int, fee_rate: int) -> tuple[int, int] | None:
+        """Book a fill; returns its fee and what the account has bought less sold, or None if it can have no position.
+
+        The rate is in millionths of the notional, and the fee is rounded up.
+        """
+        self.admit(order.account)
+        if order.account in self.excess:
+            return None
+        notional, old = price * quantity, self.position(order.account, order.instrument)
+        fee = -(-notional * fee_rate // _MILLION)
+        if order.side == BUY:
+            sums = {"bought": old.bought + quantity, "bought_amount": old.bought_amount + notional}
+        else:
+            sums = {"sold": old.sold + quantity, "sold_amount": old.sold_amount + notional}
+        new = self.positions[order.account, order.instrument] = msgspec.structs.replace(
+            old, fees=old.fees + fee, **sums
+        )
+        return fee, new.bought - new.sold

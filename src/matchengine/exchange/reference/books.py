@@ -1,0 +1,250 @@
+"""What the engine sees of the reference book."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter, deque
+from collections.abc import Generator, Iterator
+from itertools import chain, islice
+from typing import Final, TypeVar
+
+from matchengine.exchange import levels
+from matchengine.exchange.books import BatchOutcome
+from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.exchange.instruments import Ratios
+from matchengine.exchange.layout import REPORT
+from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position
+from matchengine.exchange.reference import loading
+from matchengine.exchange.reference.auction_price import auction_result
+from matchengine.exchange.reference.frozen import FrozenState
+from matchengine.exchange.reference.matching import keep_reached_stops
+from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
+from matchengine.exchange.reference.order_entry import OrderEntry
+from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key
+from matchengine.exchange.reference.phases import OPENING
+from matchengine.exchange.reference.relisting import replace_book
+from matchengine.exchange.reference.reports import Reports, pack_update
+from matchengine.exchange.reference.state import State
+from matchengine.exchange.snapshot import ExchangeSnapshotReader
+from matchengine.exchange.types import Rule, UpdateAction
+
+_Result = TypeVar("_Result")
+
+#: The kernel does so much work in the time that the reference book needs between two places where it can pause.
+_WORK_PER_YIELD: Final = 16
+#: Records of a snapshot, or positions, between two pauses.
+_PIECE: Final = 1024
+#: Of the copy of an order, with its place in a list.
+_ORDER_BYTES: Final = Order.__basicsize__ + 8
+
+
+class ReferenceBooks:
+    """See :class:`matchengine.exchange.books.Books`, which describes all methods."""
+
+    # ruff: noqa: D102
+
+    def __init__(self, level: int, seed: int, is_recorded: bool) -> None:  # noqa: ARG002 - dictionaries take no seed
+        self.state = State(level)
+        self._reports = Reports(self.state, is_recorded=is_recorded)
+        self._entry = OrderEntry(self.state, self._reports)
+        self._batch: Iterator[None] = iter(())
+
+    # --- batches -----------------------------------------------------------------------------
+
+    def add_texts(self, records: bytes) -> bool:
+        return self.state.texts.add(records, self.state.find)
+
+    def begin(self, batch: bytes, time: int, index: int) -> None:
+        self.state.time = time
+        self._reports.begin(index)
+        self._batch = self._entry.execute(batch)
+
+    def step(self, work: int) -> bool:
+        return next(islice(self._batch, work // _WORK_PER_YIELD, None), True) is True
+
+    def finish(self) -> BatchOutcome:
+        return self._reports.finish()
+
+    def has_anonymous(self) -> bool:
+        return bool(self.state.anonymous)
+
+    def own_reports(self, reports: bytes, start: int, granted: list[AccountRange] | None) -> bytes:
+        senders, own = self._entry.senders, []
+        # Operators see the reports of all accounts.
+        if not senders:
+            return reports[start:]
+        for at in range(start, len(reports), REPORT.size):
+            position, instrument, account = REPORT.unpack_from(reports, at)[4:7]
+            if account == senders[position] or (instrument not in self.state.anonymous and _has(granted, account)):
+                own.append(reports[at : at + REPORT.size])
+        return b"".join(own)
+
+    # --- instruments and levels --------------------------------------------------------------
+
+    def open_book(self, predecessor: int) -> None:
+        self.state.open_book().sequence = self.state.books[predecessor].sequence if predecessor else 0
+
+    def delist(self, instrument: int) -> None:
+        self.state.books[instrument].rules.delist()
+
+    def replace_instrument(self, instrument: int, units: Ratios, time: int) -> Generator[None, None, bool]:
+        return _in_pieces(replace_book(self.state, self.state.books[instrument], units, time))
+
+    def raise_level(self, level: int, time: int) -> None:
+        state = self.state
+        begun, state.level = range(state.level + 1, level + 1), level
+        for book in state.books.values():
+            # Snapshots of lower levels do not have them, so nodes may have seen different trades.
+            if levels.STORED_STATISTICS in begun:
+                book.set_statistics(time, NO_TRADES)
+            if levels.STOPS_KEPT_IN_AUCTIONS in begun and not book.rules.is_continuous:
+                deque(keep_reached_stops(book), maxlen=0)
+            # Those for the close are not in the book now.
+            if levels.MARKED_OPENING_ORDERS in begun and book.rules[Rule.PHASE] in OPENING:
+                for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed):
+                    order.is_for_opening = order.is_for_auction
+        # Nodes know more or less of the open orders, depending on their last restore.  From now on all know the same.
+        if levels.RECORDED_ORDERS in begun:
+            for order in state.orders.values():
+                loading.forget_history(state, order, time)
+
+    # --- the state as a whole ----------------------------------------------------------------
+
+    def freeze(self, time: int) -> FrozenState:
+        return FrozenState(self.state, time)
+
+    def bytes_to_copy(self) -> int:
+        return _ORDER_BYTES * len(self.state.orders)
+
+    def load_accounts(self, reader: ExchangeSnapshotReader) -> Iterator[None]:
+        return _in_pieces(loading.load_accounts(self.state, reader))
+
+    def load_orders(self, reader: ExchangeSnapshotReader) -> Iterator[None]:
+        return _in_pieces(loading.load_orders(self.state, reader))
+
+    def check(self) -> None:
+        state, reserved = self.state, Counter[tuple[int, int, int]]()
+        queued = [order for book in state.books.values() for order in _checked(book)]
+        assert sorted(order.order_id for order in queued) == sorted(state.orders), "orders in queues"
+        for order in queued:
+            assert order.leaves > 0, order
+            assert state.find(order.account, order.cl_ord_id) is order, order
+            reserved[order.account, order.instrument, order.side] += order.leaves
+        assert reserved == state.accounts.reserved, "reserved quantities"
+        ending = sorted((order.expire_time, order.order_id) for order in queued if order.expire_time)
+        assert ending == [(order.expire_time, order.order_id) for order in state.expiries], "expiries"
+
+    # --- queries -----------------------------------------------------------------------------
+
+    def totals(self) -> tuple[int, int, int]:
+        return len(self.state.orders), self.state.last_order_id, self.state.last_trade_id
+
+    def reasons(self) -> dict[int, int]:
+        return dict(self._reports.reasons)
+
+    def next_end(self) -> int:
+        return self.state.next_end()
+
+    def levels(self, instrument: int, side: int, after: int, most: int) -> list[Level]:
+        orders = self.state.books[instrument].sides[side]
+        keys = islice(orders.displayed.ordered_keys(price_key(side, after) if after else None), most)
+        return [(abs(key), orders.depth[abs(key)], len(orders.displayed.at(key))) for key in keys]
+
+    def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
+        orders = self.state.books[instrument].sides[side]
+        return orders.depth.get(price, 0), len(orders.displayed.at(price_key(side, price)))
+
+    def queue(self, instrument: int, side: int, after: int, most: int) -> bytes:
+        displayed = self.state.books[instrument].sides[side].displayed
+        orders = displayed.behind(self.state.orders[after].key, after) if after else displayed
+        return b"".join([pack_update(UpdateAction.ADDED, order, order.shown) for order in islice(orders, most)])
+
+    def auction_result(self, instrument: int) -> AuctionResult:
+        search = auction_result(self.state.books[instrument], self.state.level)
+        try:
+            while True:
+                next(search)
+        except StopIteration as end:
+            result: AuctionResult = end.value
+            return result
+
+    def has_orders(self, instrument: int) -> bool:
+        return next(iter(self.state.books[instrument]), None) is not None
+
+    def book_sequence(self, instrument: int) -> int:
+        return self.state.books[instrument].sequence
+
+    def last_price(self, instrument: int) -> int:
+        return self.state.books[instrument].last_price
+
+    def rule(self, instrument: int, rule: int) -> int:
+        return self.state.books[instrument].rules[rule]
+
+    def price_steps(self, instrument: int) -> list[tuple[int, int]]:
+        return list(self.state.books[instrument].rules.steps)
+
+    def day_statistics(self, instrument: int, time: int) -> DaySummary:
+        return self.state.books[instrument].statistics(time)
+
+    def order_id(self, account: int, cl_ord_id: int) -> int:
+        order = self.state.find(account, cl_ord_id)
+        return order.order_id if order else 0
+
+    def order_ids(self, account: int) -> list[int]:
+        return [order.order_id for order in self.state.orders_of(account)]
+
+    def order(self, order_id: int, time: int) -> OpenOrder | None:
+        order = self.state.orders.get(order_id)
+        return self.state.describe(order, time) if order else None
+
+    def order_status(self, order_id: int, index: int) -> bytes:
+        return self._reports.status(self.state.orders[order_id], index)
+
+    def text(self, account: int, number: int) -> str:
+        return self.state.texts.get(account, number)
+
+    def account_sequence(self, account: int) -> int:
+        return self.state.accounts.sequences.get(account, 0)
+
+    def limit(self, account: int, limit: int) -> int:
+        return self.state.limit(account, limit)
+
+    def position(self, account: int, instrument: int) -> Position | None:
+        return self.state.accounts.positions.get((account, instrument))
+
+
+def _has(granted: list[AccountRange] | None, account: int) -> bool:
+    if granted is None:
+        return True
+    at = bisect_right(granted, (account, LAST_ACCOUNT))
+    return at > 0 and account <= granted[at - 1][1]
+
+
+def _in_pieces(work: Generator[None, None, _Result]) -> Generator[None, None, _Result]:
+    """The same work with fewer pauses."""
+    try:
+        while True:
+            for _ in range(_PIECE):
+                next(work)
+            yield
+    except StopIteration as end:
+        result: _Result = end.value
+        return result
+
+
+def _checked(book: OrderBook) -> list[Order]:
+    """The orders of a book; AssertionError if its queues and counts contradict them."""
+    for side in book.sides.values():
+        for queues in (side.displayed, side.stops, *side.hidden.values()):
+            ranks = [order.rank for order in queues]
+            assert ranks == sorted(ranks), "the order of a queue"
+        depth = {
+            abs(key): sum(order.shown for order in side.displayed.at(key)) for key in side.displayed.ordered_keys()
+        }
+        assert depth == side.depth, "depth"
+        trailing = {order.order_id for order in side.stops if order.distance}
+        assert trailing == {order.order_id for order in side.trailing}, "trailing stops"
+    orders = list(book)
+    assert book.waiting == sum(bool(order.stop or order.peg) for order in orders), "waiting orders"
+    assert not (book.rules.is_continuous and 0 < book.best(SELL) <= book.best(BUY)), "crossed book"
+    return orders

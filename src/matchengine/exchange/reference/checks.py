@@ -1,0 +1,389 @@
+"""Check: why a command is rejected, or Reason.NONE.
+
+The order of the rules is part of the replicated behaviour, because only the first broken one is reported.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange import levels
+from matchengine.exchange.codec import Attributes
+from matchengine.exchange.layout import MAX_ACCOUNTS
+from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
+from matchengine.exchange.reference.commands import NO_ATTRIBUTES, Command
+from matchengine.exchange.reference.order_book import OrderBook
+from matchengine.exchange.reference.orders import BUY, SELL, WHOLE_PRICE, Order, opposite
+from matchengine.exchange.reference.rules import DAILY
+from matchengine.exchange.reference.state import State
+from matchengine.exchange.types import (
+    A_DAY,
+    GATEWAY_REASONS,
+    MAX_FLOATING_OFFSET,
+    MAX_INT64,
+    MAX_PARTS,
+    CommandType,
+    Limit,
+    OrderFlag,
+    OrdType,
+    Peg,
+    Phase,
+    Reason,
+    Rule,
+    SelfTrade,
+    TimeInForce,
+    Trail,
+)
+
+#: The rules that commands set, with their highest values.
+_HIGHEST: Final[dict[int, int]] = {
+    **dict.fromkeys(set(Rule) - {Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK}, MAX_INT64),
+    **dict.fromkeys(DAILY, A_DAY),
+    **dict.fromkeys((Rule.POSITIONS, Rule.PRO_RATA, Rule.REPRICE_POST_ONLY, Rule.TOP_ORDER), 1),
+    **dict.fromkeys((Rule.ANONYMOUS, Rule.CANCEL_BEYOND_BAND), 1),
+    **dict.fromkeys((Rule.MAKER_FEE, Rule.TAKER_FEE), 1_000_000),
+    Rule.PRICE_DIGITS: 19,
+}
+_LATER_RULES: Final[dict[int, int]] = {
+    Rule.TOP_ORDER: levels.TOP_ORDERS,
+    Rule.PRICE_STEP: levels.TICK_TABLES,
+    Rule.ANONYMOUS: levels.ANONYMOUS_INSTRUMENTS,
+    Rule.CANCEL_BEYOND_BAND: levels.CANCELLING_BANDS,
+    Rule.STATIC_BAND: levels.STATIC_BANDS,
+    Rule.REFERENCE_PRICE: levels.STATIC_BANDS,
+}
+#: The limits that commands set for all instruments, with their highest values.
+_ACCOUNT_LIMITS: Final[dict[int, int]] = {
+    Limit.BLOCKED: 1,
+    Limit.GROUP: 2**32 - 1,
+    Limit.MAX_ORDERS: MAX_INT64,
+    Limit.MAX_RATE: MAX_INT64,
+}
+_PHASES: Final = frozenset(Phase) - {Phase.DELISTED}
+_PEGS: Final = frozenset(Peg)
+
+
+class Checks:
+    """Nothing here changes the state, but that a message counts for its account's rate, whatever becomes of it."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+
+    def gateway(self, command: Command) -> Reason:
+        """What a gateway or the grants have found; it comes before all other rules."""
+        if not command.invalid:
+            return Reason.NONE
+        if command.invalid == Reason.ACCOUNT_NOT_GRANTED and self._state.level >= levels.GRANTS:
+            return Reason.ACCOUNT_NOT_GRANTED
+        return Reason(command.invalid) if command.invalid in GATEWAY_REASONS else Reason.UNKNOWN_COMMAND
+
+    # --- new orders ------------------------------------------------------------------------
+
+    def new_order(self, command: Command) -> Reason:
+        """The rules that a new order has to keep before it gets a price."""
+        return (
+            self.gateway(command)
+            or self._kind(command)
+            or self._numbers(command)
+            or self._attributes(command)
+            or self._admission(command)
+        )
+
+    def _kind(self, command: Command) -> Reason:
+        is_basic = self._state.level < levels.ORDER_ATTRIBUTES
+        if command.flags and (is_basic or not _has_flags_of_new(command)):
+            return Reason.INVALID_FLAGS
+        if command.instrument not in self._state.books:
+            return Reason.UNKNOWN_INSTRUMENT
+        if command.side not in (BUY, SELL):
+            return Reason.INVALID_SIDE
+        if not OrdType.MARKET <= command.ord_type <= (OrdType.LIMIT if is_basic else OrdType.STOP_LIMIT):
+            return Reason.INVALID_ORD_TYPE
+        return Reason.NONE if self._has_time_in_force(command) else Reason.INVALID_TIME_IN_FORCE
+
+    def _has_time_in_force(self, command: Command) -> bool:
+        level, time_in_force = self._state.level, command.time_in_force
+        if level < levels.ORDER_ATTRIBUTES:
+            return time_in_force in (TimeInForce.GTC, TimeInForce.IOC)
+        if time_in_force in (TimeInForce.GTC, TimeInForce.DAY, TimeInForce.GTD):
+            return True
+        if time_in_force in (TimeInForce.IOC, TimeInForce.FOK):
+            return not command.is_stop
+        is_for_auction = time_in_force in (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
+        return is_for_auction and level >= levels.RULES_AND_LIMITS and command.ord_type == OrdType.LIMIT
+
+    def _numbers(self, command: Command) -> Reason:
+        if not command.has_limit:
+            if command.price:
+                return Reason.PRICE_NOT_ALLOWED
+        elif command.price < 0:
+            return Reason.PRICE_NEGATIVE
+        elif not command.price and not (command.attributes and command.attributes.peg):
+            return Reason.PRICE_ZERO
+        return _fault_of_quantity(command.quantity) or (Reason.NONE if command.cl_ord_id else Reason.INVALID_CL_ORD_ID)
+
+    def _attributes(self, command: Command) -> Reason:
+        given = command.attributes or NO_ATTRIBUTES
+        stop, display, least = given.stop_price, given.display_quantity, given.min_quantity
+        if stop < 0 or command.is_stop != bool(stop) or (given.trail and not (stop and _is_trail(given))):
+            return Reason.INVALID_STOP_PRICE
+        if display and (display < 0 or not command.can_rest or self._has_too_many_parts(command.quantity, display)):
+            return Reason.INVALID_DISPLAY_QUANTITY
+        if least and (not 0 < least <= command.quantity or command.is_stop or command.is_post_only):
+            return Reason.INVALID_MIN_QUANTITY
+        if given.expire_time <= self._state.time if command.time_in_force == TimeInForce.GTD else given.expire_time:
+            return Reason.INVALID_EXPIRE_TIME
+        if (given.peg or given.peg_offset) and not self._can_peg(command, given):
+            return Reason.INVALID_PEG
+        return Reason.NONE
+
+    def _has_too_many_parts(self, quantity: int, display: int) -> bool:
+        return self._state.level >= levels.BOUNDED_ICEBERGS and quantity > display * MAX_PARTS > 0
+
+    def _can_peg(self, command: Command, given: Attributes) -> bool:
+        level = self._state.level
+        if not given.peg or given.peg not in _PEGS or command.ord_type != OrdType.LIMIT:
+            return False
+        if not command.floating_peg:
+            return True
+        # A floating peg lasts, and has nothing for which it would have to be in the book.
+        if level < levels.HIDDEN_ORDERS or given.display_quantity or given.min_quantity or given.oco_leg:
+            return False
+        # Of two such orders that meet, one has to take.
+        if level >= levels.STRICT_POST_ONLY and command.is_post_only:
+            return False
+        return command.lasts and abs(given.peg_offset) <= MAX_FLOATING_OFFSET
+
+    def _admission(self, command: Command) -> Reason:
+        if self._state.find(command.account, command.cl_ord_id):
+            return Reason.DUPLICATE_CL_ORD_ID
+        if self._is_one_too_many(command.account):
+            return Reason.TOO_MANY_ACCOUNTS
+        if self._is_delisted(command.instrument):
+            return Reason.INSTRUMENT_DELISTED
+        return Reason.NONE if self._fits_phase(command) else Reason.NOT_IN_THIS_PHASE
+
+    def _is_one_too_many(self, account: int) -> bool:
+        accounts = self._state.accounts
+        if account not in accounts.sequences:
+            return len(accounts.sequences) >= MAX_ACCOUNTS
+        return self._state.level >= levels.BOUNDED_ACCOUNTS and account in accounts.excess
+
+    def _is_delisted(self, instrument: int) -> bool:
+        return instrument != 0 and self._state.books[instrument].rules[Rule.PHASE] == Phase.DELISTED
+
+    def _fits_phase(self, command: Command) -> bool:
+        rules, given = self._state.books[command.instrument].rules, command.attributes
+        is_for_close = command.time_in_force == TimeInForce.AT_THE_CLOSE
+        # There are no best prices while orders are collected.  One whose price follows them can wait.
+        needs_trade = given and (given.min_quantity or (given.peg and not command.floating_peg))
+        if needs_trade and (not rules.is_continuous or is_for_close):
+            return False
+        if is_for_close and self._state.level < levels.HIDDEN_ORDERS:
+            return rules[Rule.PHASE] == Phase.CLOSING_AUCTION
+        accepted = rules.accepted
+        return command.ord_type in accepted.ord_types and command.time_in_force in accepted.times_in_force
+
+    def priced_order(self, command: Command, book: OrderBook, order: Order) -> Reason:
+        """Why the instrument, its book or the account does not take a new order at its price."""
+        given, valued_at = command.attributes or NO_ATTRIBUTES, book.valued_at(order, self._state.level)
+        if reason := book.rules.fault(order.price, valued_at, order.leaves, is_new=True):
+            return reason
+        if given.trail and not order.stop:
+            return Reason.INVALID_STOP_PRICE
+        if given.oco_leg and not self.oco_leg(command):
+            return Reason.INVALID_PARTNER
+        return self._account(order, valued_at, order.leaves, order.leaves) or self._post_only(command, book, order)
+
+    def oco_leg(self, command: Command) -> Order | None:
+        """The order that a command names as its other OCO leg, if it can be that."""
+        leg = command.attributes and self._state.find(command.account, command.attributes.oco_leg)
+        if not leg or not command.lasts or leg.peg or leg.oco_leg or leg.cum or leg.is_for_auction:
+            return None
+        # One is in the book and the other one waits: two in the book could both be part of one fill.
+        if command.is_stop == bool(leg.stop):
+            return None
+        return leg if (leg.instrument, leg.side) == (command.instrument, command.side) else None
+
+    def _account(self, order: Order, valued_at: int, quantity: int, leaves: int) -> Reason:
+        """The limits of the account, for an order that asks for a quantity of which ``leaves`` would be open."""
+        state, accounts, is_new = self._state, self._state.accounts, not order.order_id
+        if position := accounts.positions.get((order.account, order.instrument)):
+            exposure = (position.bought - position.sold) * (1 if order.side == BUY else -1) + leaves
+            if state.level >= levels.OPEN_EXPOSURE:
+                reserved = accounts.reserved.get((order.account, order.instrument, order.side), 0)
+                exposure += reserved - (0 if is_new else order.leaves)
+            if 0 < position.max_order_quantity < quantity:
+                return Reason.QUANTITY_OUT_OF_LIMITS
+            if 0 < position.max_order_amount < valued_at * quantity:
+                return Reason.AMOUNT_OUT_OF_LIMITS
+            if 0 < position.max_position < exposure:
+                return Reason.POSITION_OUT_OF_LIMITS
+        if accounts.limit(order.account, Limit.BLOCKED):
+            return Reason.ACCOUNT_BLOCKED
+        if is_new and 0 < accounts.limit(order.account, Limit.MAX_ORDERS) <= len(state.orders_of(order.account)):
+            return Reason.TOO_MANY_ORDERS
+        return accounts.count_message(order.account, state.time)
+
+    def _post_only(self, command: Command, book: OrderBook, order: Order) -> Reason:
+        price = command.is_post_only and not order.stop and book.taking_price(order)
+        return Reason.POST_ONLY_WOULD_TRADE if price and self.would_take(book, order.side, price) else Reason.NONE
+
+    def would_take(self, book: OrderBook, side: int, price: int) -> int:
+        """The price of the first order for which a post-only order cannot have this one, or 0."""
+        level = self._state.level
+        # If hidden orders count, the answer tells where they are.
+        pegs = book.peg_prices(opposite(side), level) if level < levels.STRICT_POST_ONLY else []
+        found = book.first_maker(opposite(side), pegs, price)
+        return abs(found[0]) if found else 0
+
+    # --- amendments ------------------------------------------------------------------------
+
+    def only_reduces(self, command: Command, order: Order) -> bool:
+        """Whether a REPLACE counts as a reduction: less quantity, at the same price and in the same place."""
+        if self._state.level < levels.LENIENT_CHANGES or command.flags & OrderFlag.LOSE_PLACE:
+            return False
+        price, leaves = command.replacement(order)
+        return leaves < order.leaves and price == order.price
+
+    def amendment(self, command: Command, order: Order) -> Reason:
+        """The rules for the form of a CANCEL, REDUCE or REPLACE."""
+        if reason := self.gateway(command):
+            return reason
+        if command.attributes:
+            return Reason.TERMS_NOT_ALLOWED
+        if command.type == CommandType.REPLACE:
+            return self._replaced_numbers(command, order) or self._replaced_order(command, order)
+        if command.flags:
+            return Reason.INVALID_FLAGS
+        return _fault_of_quantity(command.quantity) if command.type == CommandType.REDUCE else Reason.NONE
+
+    def _replaced_numbers(self, command: Command, order: Order) -> Reason:
+        is_basic = self._state.level < levels.ORDER_ATTRIBUTES
+        if command.self_trade > SelfTrade.DECREMENT or (is_basic and command.flags >= OrderFlag.SELF_TRADE):
+            return Reason.INVALID_FLAGS
+        if command.flags & OrderFlag.KEEP_PRICE:
+            if command.price:
+                return Reason.PRICE_NOT_ALLOWED
+        elif command.price <= 0:
+            return Reason.PRICE_NEGATIVE if command.price else Reason.PRICE_ZERO
+        if command.flags & OrderFlag.KEEP_QUANTITY:
+            return Reason.QUANTITY_NOT_ALLOWED if command.quantity else Reason.NONE
+        # The whole quantity of an order, filled part included, must fit into 64 bits.
+        if command.replacement(order)[1] + order.cum > MAX_INT64:
+            return Reason.QUANTITY_OVERFLOW
+        return _fault_of_quantity(command.quantity)
+
+    def _replaced_order(self, command: Command, order: Order) -> Reason:
+        level, (_, leaves) = self._state.level, command.replacement(order)
+        if level >= levels.STRICT_POST_ONLY and command.is_post_only and order.is_floating:
+            return Reason.INVALID_FLAGS
+        # An order that waits does not trade now.
+        has_no_effect = command.is_post_only or (command.self_trade and level < levels.LENIENT_CHANGES)
+        if level >= levels.STRICT_STOP_AMENDMENTS and order.stop and has_no_effect:
+            return Reason.INVALID_FLAGS
+        if (self._state.find(command.account, command.cl_ord_id) or order) is not order:
+            return Reason.DUPLICATE_CL_ORD_ID
+        # It will be a market order when its stop price is reached.
+        if order.stop and not order.price and command.price:
+            return Reason.PRICE_NOT_ALLOWED
+        if leaves > order.leaves and self._has_too_many_parts(leaves, order.display):
+            return Reason.INVALID_DISPLAY_QUANTITY
+        return Reason.NONE
+
+    def replacement(self, command: Command, book: OrderBook, order: Order) -> Reason:
+        """Why the instrument, its book or the account does not take a REPLACE that does more than to reduce."""
+        if not book.rules.accepted.ord_types:
+            return Reason.NOT_IN_THIS_PHASE
+        price, leaves = command.replacement(order)
+        changed = msgspec.structs.replace(order, price=price)
+        valued_at, quantity = book.valued_at(changed, self._state.level), command.quantity or order.leaves
+        return (
+            book.rules.fault(price, valued_at, quantity, is_new=False)
+            or self._account(order, valued_at, quantity, leaves)
+            or self._post_only(command, book, changed)
+        )
+
+    # --- mass cancellations ----------------------------------------------------------------
+
+    def mass_cancel(self, command: Command, *, is_timed: bool) -> Reason:
+        """The rules for an account that cancels its orders, now or at a later time."""
+        state = self._state
+        if reason := self._scope(command) or (self._timer(command) if is_timed else Reason.NONE):
+            return reason
+        if self._is_delisted(command.instrument):
+            return Reason.INSTRUMENT_DELISTED
+        # An account that was admitted beyond the limit can still get rid of its orders.
+        takes_room = is_timed or command.account not in state.accounts.sequences
+        if state.level >= levels.BOUNDED_ACCOUNTS and takes_room and self._is_one_too_many(command.account):
+            return Reason.TOO_MANY_ACCOUNTS
+        return Reason.NONE
+
+    def operator_cancel(self, command: Command) -> Reason:
+        """The rules for an operator who cancels the orders of all accounts in an instrument."""
+        if reason := self._scope(command):
+            return reason
+        if not command.instrument:
+            return Reason.UNKNOWN_INSTRUMENT
+        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
+
+    def _scope(self, command: Command) -> Reason:
+        return self._target(command) or (Reason.NONE if command.side in (0, BUY, SELL) else Reason.INVALID_SIDE)
+
+    def _target(self, command: Command) -> Reason:
+        """The rules for a command without flags that names an instrument, or all (0)."""
+        if reason := self.gateway(command):
+            return reason
+        if command.flags:
+            return Reason.INVALID_FLAGS
+        return Reason.UNKNOWN_INSTRUMENT if command.instrument > len(self._state.books) else Reason.NONE
+
+    def _timer(self, command: Command) -> Reason:
+        """Only a whole account can have one."""
+        delay = (command.attributes or NO_ATTRIBUTES).expire_time
+        if command.instrument or command.side or command.attributes != Attributes(expire_time=delay):
+            return Reason.TERMS_NOT_ALLOWED
+        return Reason.NONE if 0 <= delay <= MAX_INT64 - self._state.time else Reason.INVALID_EXPIRE_TIME
+
+    # --- rules and limits ------------------------------------------------------------------
+
+    def rule(self, command: Command) -> Reason:
+        """The rules for a SET_RULE, but for those of tick tables."""
+        rule, value = command.side, command.price
+        if reason := self._target(command):
+            return reason
+        if not command.instrument:
+            return Reason.UNKNOWN_INSTRUMENT
+        is_known = self._state.level >= _LATER_RULES.get(rule, 0) and 0 <= value <= _HIGHEST.get(rule, -1)
+        if not is_known or (rule == Rule.PHASE and value not in _PHASES):
+            return Reason.INVALID_RULE
+        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
+
+    def limit(self, command: Command) -> Reason:
+        """The rules for a SET_LIMIT."""
+        highest = dict.fromkeys(INSTRUMENT_LIMITS, MAX_INT64) if command.instrument else _ACCOUNT_LIMITS
+        if reason := self._target(command):
+            return reason
+        if not 0 <= command.price <= highest.get(command.side, -1):
+            return Reason.INVALID_LIMIT
+        if self._is_delisted(command.instrument):
+            return Reason.INSTRUMENT_DELISTED
+        return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else Reason.NONE
+
+
+def _has_flags_of_new(command: Command) -> bool:
+    can_post = command.ord_type == OrdType.LIMIT and command.can_rest
+    others = command.flags - command.self_trade * OrderFlag.SELF_TRADE
+    return command.self_trade <= SelfTrade.DECREMENT and others in (0, can_post * OrderFlag.POST_ONLY)
+
+
+def _is_trail(given: Attributes) -> bool:
+    return given.trail == Trail.TICKS or (given.trail == Trail.PERCENT and given.stop_price < WHOLE_PRICE)
+
+
+def _fault_of_quantity(quantity: int) -> Reason:
+    if quantity > 0:
+        return Reason.NONE
+    return Reason.QUANTITY_NEGATIVE if quantity else Reason.QUANTITY_ZERO

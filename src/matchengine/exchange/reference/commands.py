@@ -1,0 +1,85 @@
+"""Decode: the records of a batch become commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from matchengine.exchange import levels
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, Attributes, CommandRecord
+from matchengine.exchange.layout import COMMAND, TERMS
+from matchengine.exchange.reference.orders import Order
+from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, OrdType, TimeInForce
+
+NO_ATTRIBUTES: Final = Attributes()
+
+_STOPS: Final = (OrdType.STOP, OrdType.STOP_LIMIT)
+_LIMITS: Final = (OrdType.LIMIT, OrdType.STOP_LIMIT)
+_LASTING: Final = (TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD)
+_IMMEDIATE: Final = (TimeInForce.IOC, TimeInForce.FOK)
+
+
+class Command(CommandRecord, frozen=True, gc=False):
+    """A command, whose fields may have any values until it is checked."""
+
+    @property
+    def self_trade(self) -> int:
+        """The three bits of the flags that are a SelfTrade."""
+        return self.flags // OrderFlag.SELF_TRADE % 8
+
+    @property
+    def is_post_only(self) -> bool:
+        """Whether the order must not trade at once."""
+        return self.flags & OrderFlag.POST_ONLY != 0
+
+    @property
+    def is_stop(self) -> bool:
+        """Whether the order waits for a stop price."""
+        return self.ord_type in _STOPS
+
+    @property
+    def has_limit(self) -> bool:
+        """Whether the order has a limit price."""
+        return self.ord_type in _LIMITS
+
+    @property
+    def lasts(self) -> bool:
+        """Whether the order waits in the book or for its stop price, beyond any auction."""
+        return self.ord_type != OrdType.MARKET and self.time_in_force in _LASTING
+
+    @property
+    def can_rest(self) -> bool:
+        """Whether a remainder stays in the book."""
+        return self.has_limit and self.time_in_force not in _IMMEDIATE
+
+    @property
+    def floating_peg(self) -> int:
+        """The peg of an order whose price follows the book, or 0."""
+        return self.attributes.peg if self.attributes and self.attributes.peg > FLOATING else 0
+
+    @property
+    def stated_attributes(self) -> Attributes | None:
+        """The attributes as full reports have them: a record that says nothing is none."""
+        return None if self.attributes == NO_ATTRIBUTES else self.attributes
+
+    def replacement(self, order: Order) -> tuple[int, int]:
+        """The price that a REPLACE gives an order, and what it leaves open, which may be less than nothing."""
+        price = order.price if self.flags & OrderFlag.KEEP_PRICE else self.price
+        if self.flags & OrderFlag.KEEP_QUANTITY:
+            return price, order.leaves
+        # FIX's OrderQty is the whole quantity of the order, including what is filled already.
+        return price, self.quantity - (0 if self.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
+
+
+def decode(batch: bytes, level: int) -> Iterator[Command]:
+    """The commands of a batch, each with those attributes before it that the level knows."""
+    attributes = None
+    for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
+        kind, side, how, *others = COMMAND.unpack_from(batch, start)
+        if kind != CommandType.TERMS or level < levels.ORDER_ATTRIBUTES:
+            yield Command(kind, side, how % 16, how // 16, *others, attributes=attributes)  # type: ignore[misc]
+            attributes = None
+        elif level < levels.LINKED_ORDERS:
+            attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])
+        else:
+            attributes = Attributes(*TERMS.unpack_from(batch, start)[1:])

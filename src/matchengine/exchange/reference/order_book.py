@@ -1,0 +1,204 @@
+"""The orders of one instrument in their queues, and the prices that follow from them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, TypeAlias
+
+from matchengine.exchange import levels
+from matchengine.exchange.queries import DaySummary
+from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, SELL, Order, limited, opposite, pegged, price_key
+from matchengine.exchange.reference.queues import Queues
+from matchengine.exchange.reference.rules import Rules
+from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
+
+#: The queues of floating pegs that have a price now, each with the price that its orders have without their limits.
+PegPrices: TypeAlias = list[tuple[int, Queues[Order]]]
+
+NO_TRADES: Final = DaySummary(0, 0, 0, 0)
+
+
+class BookSide:
+    """The orders to buy, or those to sell; all queue by :attr:`Order.key`."""
+
+    def __init__(self) -> None:
+        self.displayed: Queues[Order] = Queues()
+        #: What is shown at each price.
+        self.depth: dict[int, int] = {}
+        self.stops: Queues[Order] = Queues()
+        #: The trailing stops once more, by their marks: the first one is passed first.
+        self.trailing: Queues[Order] = Queues()
+        #: By peg and offset.
+        self.hidden: dict[tuple[int, int], Queues[Order]] = {}
+
+    def hidden_orders(self) -> Iterator[Order]:
+        """All of them, as snapshots have them."""
+        for group in sorted(self.hidden):
+            yield from self.hidden[group]
+
+
+class OrderBook:
+    """It keeps orders, and decides nothing about them."""
+
+    def __init__(self, rules: Rules) -> None:
+        self.instrument = rules.instrument
+        self.rules = rules
+        self.sides = {BUY: BookSide(), SELL: BookSide()}
+        #: The number of the last report, and the price of the last trade.
+        self.sequence = 0
+        self.last_price = 0
+        #: How many orders are stops or hidden.
+        self.waiting = 0
+        self._last_place = 0
+        self._day, self._statistics = 0, NO_TRADES
+
+    def __iter__(self) -> Iterator[Order]:
+        for side in self.sides.values():
+            yield from side.displayed
+            yield from side.stops
+            yield from side.hidden_orders()
+
+    # --- queues ----------------------------------------------------------------------------
+
+    def add(self, order: Order) -> None:
+        """Put an order at the end of its queue; a hidden one brings its place."""
+        side = self.sides[order.side]
+        if order.peg:
+            queues = side.hidden.setdefault((order.peg, order.peg_offset), Queues())
+        else:
+            self._last_place = order.place = self._last_place + 1
+            queues = side.stops if order.stop else side.displayed
+        queues.add(order.key, order.order_id, order)
+        if queues is side.displayed:
+            side.depth[order.price] = side.depth.get(order.price, 0) + order.shown
+        else:
+            self.waiting += 1
+
+    def remove(self, order: Order) -> None:
+        """Take an order out of its queue."""
+        side = self.sides[order.side]
+        if order.stop:
+            side.stops.remove(order.key, order.order_id)
+            self.waiting -= 1
+        elif order.peg:
+            group = order.peg, order.peg_offset
+            side.hidden[group].remove(order.key, order.order_id)
+            if not side.hidden[group]:
+                del side.hidden[group]
+            self.waiting -= 1
+        else:
+            key = order.key
+            side.displayed.remove(key, order.order_id)
+            side.depth[order.price] -= order.shown
+            if not side.displayed.at(key):
+                del side.depth[order.price]
+
+    def show_less(self, order: Order, quantity: int) -> None:
+        """Take a quantity from the part of a resting order that trades next."""
+        order.shown -= quantity
+        if not order.peg:
+            self.sides[order.side].depth[order.price] -= quantity
+
+    def trail(self, order: Order, mark: int, distance: int) -> None:
+        """Let a stop trail a mark, behind the others that do; with the distance 0, it trails no longer."""
+        trailing = self.sides[order.side].trailing
+        if order.distance:
+            trailing.remove(price_key(order.side, order.mark), order.order_id)
+        order.mark, order.distance = mark, distance
+        if distance:
+            trailing.add(price_key(order.side, mark), order.order_id, order)
+
+    def for_close(self) -> Iterator[Order]:
+        """The orders that wait for the closing auction."""
+        for side in self.sides.values():
+            yield from side.hidden.get((FOR_CLOSE, 0), ())
+
+    # --- prices ----------------------------------------------------------------------------
+
+    def best(self, side: int) -> int:
+        """The best displayed price of a side, or 0."""
+        return abs(self.sides[side].displayed.first_key())
+
+    def band(self) -> tuple[int, int]:
+        """The lowest and the highest price that both bands allow; the lowest is higher if they do not overlap."""
+        rules, low, high = self.rules, 0, MAX_INT64
+        for middle, band in (self.last_price, rules[Rule.BAND]), (rules[Rule.REFERENCE_PRICE], rules[Rule.STATIC_BAND]):
+            if middle and band:
+                low, high = max(low, middle - band), min(high, middle + band)
+        return low, high
+
+    def pegged(self, side: int, peg: int, offset: int) -> int:
+        """The price of a peg now, or 0."""
+        return pegged(side, peg, offset, self.best(side), self.best(opposite(side)))
+
+    def allowed(self, order: Order, price: int) -> int:
+        """What a hidden order's limit and the rules make of the price of its peg; 0 for none."""
+        return price and self.rules.allowed(limited(order.side, price, order.price), order.side)
+
+    def taking_price(self, order: Order) -> int:
+        """The price up to which an order trades when it comes; 0 for any price, or if it finds none to follow."""
+        return self.allowed(order, self.pegged(order.side, order.peg, order.peg_offset)) if order.peg else order.price
+
+    def peg_prices(self, side: int, level: int) -> PegPrices:
+        """The prices at which floating pegs rest now: none that the displayed orders would meet."""
+        found: PegPrices = []
+        for (peg, offset), queues in self.sides[side].hidden.items():
+            price, other = self.pegged(side, peg, offset), self.best(opposite(side))
+            if price and other:
+                price = min(price, other - 1) if side == BUY else max(price, other + 1)
+            if price and level >= levels.TWO_SIDED_BANDS:
+                low, high = self.band()
+                price = min(price, high) if side == BUY else max(price, low)
+            if price:
+                found.append((price, queues))
+        return found
+
+    def first_hidden(self, pegs: PegPrices) -> tuple[int, Order] | None:
+        """The floating peg that trades first, behind the key of its price: then the further limit counts, then time."""
+        firsts = [(self.allowed(order, price), order) for price, queues in pegs if (order := queues.first())]
+        priced = [(price_key(order.side, price), order) for price, order in firsts if price]
+        return min(priced, key=lambda each: (each[0], each[1].key, each[1].place), default=None)
+
+    def first_maker(self, side: int, pegs: PegPrices, limit: int, reach: int = MAX_INT64) -> tuple[int, Order] | None:
+        """The order of a side that a taker with a limit (0: none) meets first, behind the key of its price.
+
+        At one price, displayed orders come before hidden ones, which count only up to the key ``reach``.
+        """
+        if not self.rules.is_continuous:
+            return None
+        displayed = self.sides[side].displayed
+        found = (displayed.first_key(), order) if (order := displayed.first()) else None
+        hidden = self.first_hidden(pegs) if pegs else None
+        if hidden and hidden[0] <= reach and (not found or hidden[0] < found[0]):
+            found = hidden
+        return found if found and (not limit or found[0] <= price_key(side, limit)) else None
+
+    def valued_at(self, order: Order, level: int) -> int:
+        """The price at which an order is held to the maximum notional, or 0."""
+        if level < levels.MARKET_NOTIONAL or (order.side == BUY and order.price):
+            return order.price
+        if order.stop:
+            return max(order.price, order.stop)
+        if order.side == BUY and order.is_floating:
+            return MAX_INT64  # it would follow the book to any price
+        best = self.best(opposite(order.side))
+        # While orders are collected, the best bid may be far from any price that trades.
+        if not self.rules.is_continuous or (not best and order.is_floating):
+            return max(order.price, self.last_price)
+        return max(order.price, best)
+
+    # --- the day ---------------------------------------------------------------------------
+
+    def statistics(self, time: int) -> DaySummary:
+        """What has traded on the day of a time."""
+        return self._statistics if self._day == time // A_DAY else NO_TRADES
+
+    def set_statistics(self, time: int, statistics: DaySummary) -> None:
+        """Replace what has traded on the day of a time."""
+        self._day, self._statistics = time // A_DAY, statistics
+
+    def note_trade(self, time: int, price: int, quantity: int) -> None:
+        """Add a trade to the day; the volume stays at the highest number that a snapshot holds."""
+        day, self.last_price = self.statistics(time), price
+        prices = day.open or price, max(day.high, price), min(day.low or price, price)
+        self.set_statistics(time, DaySummary(*prices, min(day.volume + quantity, MAX_INT64)))

@@ -1,0 +1,353 @@
+"""The way of each command through the stages.  Read this file first."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Generator, Iterable, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from matchengine.exchange import levels
+from matchengine.exchange.full_reports import SELF_TRADE_BITS, WAITS
+from matchengine.exchange.layout import KIND_RULES
+from matchengine.exchange.reference.checks import Checks
+from matchengine.exchange.reference.commands import NO_ATTRIBUTES, Command, decode
+from matchengine.exchange.reference.matching import Matching
+from matchengine.exchange.reference.order_book import OrderBook
+from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, Order, limited, trailed
+from matchengine.exchange.reference.phases import Phases
+from matchengine.exchange.reference.reports import CHOICES, Reports
+from matchengine.exchange.reference.state import State
+from matchengine.exchange.reference.triggers import Triggers
+from matchengine.exchange.types import (
+    A_DAY,
+    FLOATING,
+    MAX_INT64,
+    CommandType,
+    ExecType,
+    Limit,
+    OrderFlag,
+    OrdStatus,
+    OrdType,
+    Phase,
+    Reason,
+    Rule,
+    TimeInForce,
+    Trail,
+)
+
+_AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
+
+
+class OrderEntry:
+    """``senders`` has the account of each command of the last batch, unless that was an operator's."""
+
+    def __init__(self, state: State, reports: Reports) -> None:
+        self._state = state
+        self._reports = reports
+        self._checks = Checks(state)
+        self._matching = Matching(state, reports)
+        self._triggers = Triggers(state, reports, self._matching)
+        self._phases = Phases(state, reports, self._matching)
+        self.senders: list[int] = []
+
+    def execute(self, batch: bytes) -> Iterator[None]:
+        """Let happen what is due, then execute the commands."""
+        self.senders = []
+        if 0 < self._state.next_end() <= self._state.time:
+            yield from self._pass_time()
+            self._reports.end_notices()
+        for position, command in enumerate(decode(batch, self._state.level)):
+            self._reports.position = position
+            if batch[1] == KIND_RULES:
+                yield from self._operate(command)
+            else:
+                self.senders.append(command.account)
+                yield from self._execute(command)
+            yield
+
+    def _execute(self, command: Command) -> Iterable[None]:
+        if command.type == CommandType.NEW:
+            return self._new(command)
+        if command.type in _AMENDMENTS:
+            return self._amend(command)
+        if command.type == CommandType.CANCEL_ALL and self._state.level >= levels.MASS_CANCEL:
+            return self._mass_cancel(command)
+        self._reports.reject(command, Reason.UNKNOWN_COMMAND)
+        return ()
+
+    def _pass_time(self) -> Iterator[None]:
+        state, timers = self._state, self._state.accounts.timers
+        while (order := state.expiries.first()) and order.expire_time <= state.time:
+            book = state.books[order.instrument]
+            self._matching.expire(book, order, Reason.NONE)
+            yield from self._triggers.run(book)
+            yield
+        while (account := timers.first()) is not None and timers.first_key() <= state.time:
+            state.accounts.set_timer(account, 0)
+            yield from self._cancel_for_account(Command(CommandType.CANCEL_ALL, account=account))
+            yield
+        # Last of all: an order whose time has passed must not trade in an auction that begins now.
+        while (rules := state.schedule.first()) and rules[Rule.DUE] <= state.time:
+            book = state.books[rules.instrument]
+            yield from self._phases.begin(book, rules.due_phase(state.time))
+            yield from self._triggers.run(book)
+            yield
+
+    # --- new orders ------------------------------------------------------------------------
+
+    def _new(self, command: Command) -> Iterator[None]:
+        state = self._state
+        if reason := self._checks.new_order(command):
+            self._reports.reject(command, reason)
+            return
+        book = state.books[command.instrument]
+        order = self._order_of(command, book)
+        if reason := self._find_price(command, book, order):
+            self._reports.reject(command, reason)
+            return
+        if reason := self._checks.priced_order(command, book, order):
+            self._reports.reject(replace(command, price=order.price), reason)
+            return
+        state.last_order_id = order.order_id = state.last_order_id + 1
+        state.open(order)
+        # The order is acknowledged before it trades, as in FIX, so that a fill refers to a known order.
+        self._reports.order(order, ExecType.NEW, OrdStatus.NEW)
+        yield from self._enter(command, book, order)
+        yield from self._triggers.run(book)
+
+    def _order_of(self, command: Command, book: OrderBook) -> Order:
+        """The order that a command asks for, without an id."""
+        time, time_in_force = self._state.time, command.time_in_force
+        order = Order(
+            0, command.account, command.cl_ord_id, command.instrument, command.side, command.price, command.quantity,
+            self_trade=command.self_trade, is_immediate=time_in_force == TimeInForce.IOC or not command.has_limit,
+            entry_time=time, ord_type=command.ord_type, time_in_force=time_in_force, flags=command.flags & CHOICES,
+        )  # fmt: skip
+        if given := command.stated_attributes:
+            order.attributes, order.display, order.expire_time = given, given.display_quantity, given.expire_time
+            order.stop = trailed(order.side, book.last_price, _distance(command)) if given.trail else given.stop_price
+            order.flags |= WAITS if given.stop_price else 0
+            if command.floating_peg:
+                order.peg, order.peg_offset = given.peg, given.peg_offset
+        is_for_today = time_in_force == TimeInForce.DAY
+        if time_in_force == TimeInForce.AT_THE_OPENING:
+            order.is_for_auction, order.is_for_opening = True, self._state.level >= levels.SEPARATE_AUCTIONS
+        elif time_in_force == TimeInForce.AT_THE_CLOSE:
+            order.is_for_auction, order.peg = True, 0 if book.rules[Rule.PHASE] == Phase.CLOSING_AUCTION else FOR_CLOSE
+            # There may be no auction today, and the order is not for that of another day.
+            is_for_today = bool(order.peg) or self._state.level >= levels.SEPARATE_AUCTIONS
+        if is_for_today:
+            order.expire_time = MAX_INT64 if time > MAX_INT64 - A_DAY else (time // A_DAY + 1) * A_DAY
+        return order
+
+    def _find_price(self, command: Command, book: OrderBook, order: Order) -> Reason:
+        """Give a new order the price that it gets from the book; returns why it gets none."""
+        if order.peg:
+            return Reason.NONE
+        if (given := command.attributes) and given.peg:
+            price = book.pegged(order.side, given.peg, given.peg_offset)
+            order.price = price and book.rules.rounded(limited(order.side, price, command.price), order.side)
+            if not order.price:
+                return Reason.NO_PRICE_FOR_PEG
+        if command.is_post_only:
+            order.price = self._passive_price(book, order.side, order.price)
+        return Reason.NONE
+
+    def _passive_price(self, book: OrderBook, side: int, price: int) -> int:
+        """The next price at which a post-only order does not trade, if the instrument wants that."""
+        rules = book.rules
+        met = rules[Rule.REPRICE_POST_ONLY] and self._checks.would_take(book, side, price)
+        # A price that the order may not have stays, and is rejected.
+        if not met or (self._state.level >= levels.STRICT_POST_ONLY and rules.allowed(price, side) != price):
+            return price
+        return rules.rounded(met - 1 if side == BUY else met + 1, side) or price
+
+    def _enter(self, command: Command, book: OrderBook, order: Order) -> Iterator[None]:
+        """Let an accepted order trade, wait, or end."""
+        matching, given = self._matching, command.attributes or NO_ATTRIBUTES
+        if command.time_in_force == TimeInForce.FOK and not (yield from matching.can_fill(book, order, order.leaves)):
+            matching.cancel(order, Reason.FOK_UNFILLED)
+            return
+        is_unfilled = given.min_quantity and not (yield from matching.can_fill(book, order, given.min_quantity))
+        if (leg := self._checks.oco_leg(command)) and (not is_unfilled or self._state.level >= levels.UNFILLED_LEGS):
+            order.oco_leg, leg.oco_leg = leg.order_id, order.order_id
+        if is_unfilled:
+            matching.cancel(order, Reason.MIN_QUANTITY_UNFILLED)
+            return
+        if given.trail:
+            book.trail(order, book.last_price, _distance(command))
+        stopped = yield from self._take(command, book, order)
+        if not order.leaves:
+            return
+        if stopped:
+            matching.cancel(order, stopped)
+        elif command.ord_type == OrdType.MARKET:
+            matching.cancel(order, Reason.MARKET_REMAINDER)
+        elif command.time_in_force == TimeInForce.IOC:
+            matching.cancel(order, Reason.IOC_REMAINDER)
+        else:
+            matching.rest(book, order)
+
+    def _take(self, command: Command, book: OrderBook, order: Order) -> Generator[None, None, Reason]:
+        """As :meth:`Matching.take`, unless the order waits or is post-only: hidden orders give way to that."""
+        limit = book.taking_price(order)
+        if order.stop or command.is_post_only or (order.peg and not limit):
+            return Reason.NONE
+        return (yield from self._matching.take(book, order, limit, command.self_trade))
+
+    # --- amendments ------------------------------------------------------------------------
+
+    def _amend(self, command: Command) -> Iterator[None]:
+        checks, matching, named = self._checks, self._matching, command.orig_cl_ord_id
+        # Who may not act for an account learns nothing of its orders.
+        if checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
+            self._reports.reject_amendment(command, None, Reason.ACCOUNT_NOT_GRANTED)
+            return
+        order = self._state.find(command.account, named)
+        # The instrument is optional, because account and id are enough to find the order.
+        if order is None or command.instrument not in (0, order.instrument):
+            self._reports.reject_amendment(command, None, Reason.UNKNOWN_ORDER)
+            return
+        book, reason = self._state.books[order.instrument], checks.amendment(command, order)
+        if not reason and command.type == CommandType.REPLACE and not checks.only_reduces(command, order):
+            if command.is_post_only and command.price and not order.stop and not order.peg:
+                command = replace(command, price=self._passive_price(book, order.side, command.price))
+            reason = checks.replacement(command, book, order)
+        if reason:
+            self._reports.reject_amendment(command, order, reason)
+            return
+        if command.type == CommandType.REPLACE:
+            yield from self._replace(command, book, order)
+        elif command.type == CommandType.REDUCE and command.quantity < order.leaves:
+            # A smaller order keeps its place, as at CME: those behind it lose nothing.
+            matching.lower(book, order, order.leaves - command.quantity)
+            self._reports.order(order, ExecType.REPLACED, order.status, named=named)
+        else:
+            matching.withdraw(book, order)
+            matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else Reason.NONE, named)
+        yield from self._triggers.run(book)
+
+    def _replace(self, command: Command, book: OrderBook, order: Order) -> Iterator[None]:
+        state, matching, named = self._state, self._matching, command.orig_cl_ord_id
+        price, leaves = command.replacement(order)
+        # Price-time priority: an order that asks for more, or at another price, goes to the end of the queue.
+        is_in_place = order.stop or (price == order.price and not command.flags & OrderFlag.LOSE_PLACE)
+        keeps_place = is_in_place and 0 < leaves <= order.leaves
+        state.rename(order, command.cl_ord_id or order.cl_ord_id)
+        self._take_choices(command, order)
+        if keeps_place:
+            matching.lower(book, order, leaves)
+        else:
+            matching.withdraw(book, order)
+            state.set_leaves(order, max(leaves, 0))
+        # The order was filled beyond its new quantity before the command arrived.
+        if not order.leaves:
+            self._reports.order(order, ExecType.REPLACED, OrdStatus.FILLED, named=named)
+            matching.end_oco_leg(order)
+            return
+        order.price = price
+        self._reports.order(order, ExecType.REPLACED, order.status, named=named)
+        # At the old price and with no more quantity it cannot meet the other side.
+        if keeps_place:
+            return
+        stopped = yield from self._take(command, book, order)
+        if order.leaves and stopped:
+            matching.cancel(order, stopped)
+        elif order.leaves:
+            matching.rest(book, order)
+
+    def _take_choices(self, command: Command, order: Order) -> None:
+        """Those of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
+        level = self._state.level
+        if (order.peg and level >= levels.AMENDED_PREVENTION) or (
+            order.stop and command.self_trade and level >= levels.LENIENT_CHANGES
+        ):
+            order.self_trade = command.self_trade
+        if not (command.flags & OrderFlag.KEEP_PRICE or order.flags & WAITS):
+            order.flags = 0
+        elif command.self_trade or (order.attributes and order.attributes.peg > FLOATING):
+            order.flags &= ~SELF_TRADE_BITS
+        order.flags |= command.flags & CHOICES
+
+    # --- mass cancellations ----------------------------------------------------------------
+
+    def _mass_cancel(self, command: Command) -> Iterator[None]:
+        state = self._state
+        timer = command.attributes if state.level >= levels.CANCEL_TIMERS else None
+        if reason := self._checks.mass_cancel(command, is_timed=timer is not None):
+            self._reports.reject(command, reason)
+        elif timer:
+            state.accounts.set_timer(command.account, timer.expire_time and state.time + timer.expire_time)
+            self._reports.all_canceled(command, 0)
+        else:
+            yield from self._cancel_for_account(command)
+
+    def _cancel_for_account(self, command: Command) -> Iterator[None]:
+        counts = yield from self._cancel_many(command, self._state.orders_of(command.account))
+        self._reports.all_canceled(command, sum(counts.values()))
+        for instrument in sorted(counts):
+            yield from self._triggers.run(self._state.books[instrument])
+
+    def _cancel_many(self, command: Command, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
+        """Cancel those in the command's instrument and side, by rank; returns how many each instrument has lost."""
+        # A heap, because a sort could not pause.
+        wanted: list[tuple[tuple[int, ...], int]] = []
+        for order in orders:
+            if command.instrument in (0, order.instrument) and command.side in (0, order.side):
+                heapq.heappush(wanted, (order.rank, order.order_id))
+                # Its other leg is in the same instrument and on the same side, so it is cancelled here as well.
+                self._matching.unlink(order)
+            yield
+        counts: dict[int, int] = {}
+        while wanted:
+            order = self._state.orders[heapq.heappop(wanted)[1]]
+            self._matching.withdraw(self._state.books[order.instrument], order)
+            self._matching.cancel(order, Reason.NONE, command.orig_cl_ord_id)
+            counts[order.instrument] = counts.get(order.instrument, 0) + 1
+            yield
+        return counts
+
+    # --- operators -------------------------------------------------------------------------
+
+    def _operate(self, command: Command) -> Iterator[None]:
+        if command.type == CommandType.SET_LIMIT:
+            yield from self._set_limit(command)
+            return
+        is_cancel = command.type == CommandType.CANCEL_ALL
+        if reason := self._checks.operator_cancel(command) if is_cancel else self._checks.rule(command):
+            self._reports.reject(command, reason)
+            return
+        book = self._state.books[command.instrument]
+        yield from self._cancel_many(command, book) if is_cancel else self._set_rule(command, book)
+        yield from self._triggers.run(book)
+
+    def _set_rule(self, command: Command, book: OrderBook) -> Iterator[None]:
+        rules, rule, value = book.rules, command.side, command.price
+        if rule == Rule.PHASE:
+            yield from self._phases.begin(book, Phase(value))
+        elif rule == Rule.PRICE_STEP:
+            if not rules.add_step(command.quantity, value):
+                self._reports.reject(command, Reason.INVALID_RULE)
+        else:
+            rules[rule] = value
+            if rule == Rule.TOP_ORDER:
+                rules[Rule.TOP_BID] = rules[Rule.TOP_ASK] = 0
+            if rule >= Rule.CONTINUOUS_AT:
+                rules.plan(self._state.time)
+
+    def _set_limit(self, command: Command) -> Iterator[None]:
+        if reason := self._checks.limit(command):
+            self._reports.reject(command, reason)
+            return
+        self._state.accounts.set_limit(command.account, command.instrument, command.side, command.price)
+        # Otherwise its open orders could still trade.
+        if command.side == Limit.BLOCKED and command.price:
+            yield from self._cancel_for_account(replace(command, side=0))
+
+
+def _distance(command: Command) -> int:
+    """That of a trailing stop, as :class:`Order` has it."""
+    given = command.attributes or NO_ATTRIBUTES
+    return -given.stop_price if given.trail == Trail.PERCENT else given.stop_price

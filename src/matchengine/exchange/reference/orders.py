@@ -1,0 +1,137 @@
+"""An order, and the arithmetic of its prices."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.codec import Attributes
+from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Side, TimeInForce
+
+#: Stands in the place of a peg for an order that waits for the closing auction.
+FOR_CLOSE: Final = FLOATING + TimeInForce.AT_THE_CLOSE
+#: A whole price in the hundredths of a percent by which a stop may trail.
+WHOLE_PRICE: Final = 10_000
+
+BUY: Final = int(Side.BUY)
+SELL: Final = int(Side.SELL)
+
+
+# No order refers to another one, so the garbage collector need not visit a million of them.
+class Order(msgspec.Struct, gc=False):
+    """An order is displayed in the book, waits for its ``stop`` price, or is hidden because it has a ``peg``.
+
+    ``price`` is its limit, or 0.  ``leaves`` is all that is left, and ``shown`` the part that trades next; an iceberg
+    shows ``display`` at a time.
+    """
+
+    order_id: int
+    account: int
+    cl_ord_id: int
+    instrument: int
+    side: int
+    price: int
+    leaves: int
+    cum: int = 0
+    shown: int = 0
+    display: int = 0
+    #: A lower one is earlier in its queue.
+    place: int = 0
+    self_trade: int = 0
+    expire_time: int = 0
+    is_for_auction: bool = False
+    is_for_opening: bool = False
+    #: Whether what is left must not be in the book: that of a market order, or of an immediate one.
+    is_immediate: bool = False
+    #: The id of the order that is cancelled if this one trades, is triggered or ends, and the other way round.
+    oco_leg: int = 0
+
+    stop: int = 0
+    #: Whether the stop price was reached before the order could be triggered: then any price triggers it.
+    is_reached: bool = False
+    #: For a trailing stop: ticks or, below 0, hundredths of a percent; and the best price since the order came.
+    distance: int = 0
+    mark: int = 0
+
+    #: A floating Peg or FOR_CLOSE.
+    peg: int = 0
+    peg_offset: int = 0
+
+    # Only full reports have the rest.  No rule depends on it.
+    quantity: int = 0
+    entry_time: int = 0
+    update_time: int = 0
+    ord_type: int = OrdType.LIMIT
+    time_in_force: int = TimeInForce.GTC
+    flags: int = 0
+    #: Of all fills; None if one is not known.
+    notional: int | None = 0
+    attributes: Attributes | None = None
+
+    @property
+    def status(self) -> OrdStatus:
+        """The status of an order that stays open."""
+        return OrdStatus.PARTIALLY_FILLED if self.cum else OrdStatus.NEW
+
+    @property
+    def is_floating(self) -> bool:
+        """Whether its price follows the book."""
+        return self.peg not in (0, FOR_CLOSE)
+
+    @property
+    def key(self) -> int:
+        """By what it queues among its kind, the lowest first.
+
+        In the book that is the better price, among hidden orders the further limit, among stops the nearer stop price.
+        """
+        if self.stop:
+            return -price_key(self.side, nearest_stop(self.side) if self.is_reached else self.stop)
+        return price_key(self.side, self.price or (MAX_INT64 if self.side == BUY else 1))
+
+    @property
+    def rank(self) -> tuple[int, ...]:
+        """The order of mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
+        if self.stop:
+            return 1, self.instrument, -self.side, self.key, self.place
+        return 2 * bool(self.peg), self.instrument, self.side, self.peg, self.peg_offset, self.key, self.place
+
+
+def opposite(side: int) -> int:
+    """The other side."""
+    return SELL if side == BUY else BUY
+
+
+def price_key(side: int, price: int) -> int:
+    """A number that is lower for the price that is better among the orders of a side."""
+    return -price if side == BUY else price
+
+
+def nearest_stop(side: int) -> int:
+    """The stop price that every trade reaches."""
+    return 1 if side == BUY else MAX_INT64
+
+
+def pegged(side: int, peg: int, offset: int, own: int, other: int) -> int:
+    """The price of a pegged order by the best prices of both sides (0: none), or 0 if there is none."""
+    # Half a tick is rounded away from the other side, so that two such orders do not cross.
+    half = abs(own - other) // 2
+    middle = own + half if side == BUY else own - half
+    bases: dict[int, int] = {Peg.PRIMARY: own, Peg.MARKET: other, Peg.MIDPOINT: middle if own and other else 0}
+    base = bases.get(peg % FLOATING, 0)
+    price = base + offset
+    return price if base and 0 < price <= MAX_INT64 else 0
+
+
+def limited(side: int, price: int, limit: int) -> int:
+    """A price that a limit, if there is one (or 0), may hold back."""
+    best = min if side == BUY else max
+    return best(price, limit or price)
+
+
+def trailed(side: int, mark: int, distance: int) -> int:
+    """The stop price at a distance from a mark, or 0 if there is none."""
+    if distance < 0:
+        distance = mark * -distance // WHOLE_PRICE
+    stop = mark + distance if side == BUY else mark - distance
+    return stop if mark and 0 < stop <= MAX_INT64 else 0

@@ -1,0 +1,89 @@
+"""Queues in the order of their keys: the price levels of a book, stop prices, and times."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from collections import OrderedDict
+from collections.abc import Collection, Iterator
+from itertools import islice
+from operator import indexOf, itemgetter
+from typing import Final, Generic, TypeVar
+
+_Item = TypeVar("_Item")
+
+#: The keys are sorted in blocks of at most so many, because one long list would move them all to take in another.
+_BLOCK: Final = 512
+_LAST: Final = itemgetter(-1)
+
+
+class Queues(Generic[_Item]):
+    """The lowest key comes first, and within a key the item that came first.  Each item has a number as its name."""
+
+    __slots__ = ("_blocks", "_queues")
+
+    def __init__(self) -> None:
+        self._queues: dict[int, OrderedDict[int, _Item]] = {}
+        self._blocks: list[list[int]] = []
+
+    def __bool__(self) -> bool:
+        return bool(self._blocks)
+
+    def __iter__(self) -> Iterator[_Item]:
+        for key in self.ordered_keys():
+            yield from self._queues[key].values()
+
+    def first(self) -> _Item | None:
+        """The first item, or None."""
+        return next(iter(self._queues[self._blocks[0][0]].values())) if self._blocks else None
+
+    def first_key(self) -> int:
+        """The lowest key, or 0."""
+        return self._blocks[0][0] if self._blocks else 0
+
+    def at(self, key: int) -> Collection[_Item]:
+        """The items that have a key."""
+        return self._queues[key].values() if key in self._queues else ()
+
+    def ordered_keys(self, after: int | None = None) -> Iterator[int]:
+        """The keys, or those above one."""
+        start = 0 if after is None else bisect_right(self._blocks, after, key=_LAST)
+        for place in range(start, len(self._blocks)):
+            block = self._blocks[place]
+            yield from block if after is None else block[bisect_right(block, after) :]
+
+    def behind(self, key: int, name: int) -> Iterator[_Item]:
+        """The items that come after one."""
+        queue = self._queues[key]
+        yield from islice(queue.values(), indexOf(queue, name) + 1, None)
+        for later in self.ordered_keys(key):
+            yield from self._queues[later].values()
+
+    def add(self, key: int, name: int, item: _Item) -> None:
+        """Put an item at the end of its queue."""
+        if key not in self._queues:
+            self._queues[key] = OrderedDict()
+            self._add_key(key)
+        self._queues[key][name] = item
+
+    def remove(self, key: int, name: int) -> None:
+        """Take an item out of its queue."""
+        queue = self._queues[key]
+        del queue[name]
+        if not queue:
+            del self._queues[key]
+            place = bisect_left(self._blocks, key, key=_LAST)
+            block = self._blocks[place]
+            del block[bisect_left(block, key)]
+            if not block:
+                del self._blocks[place]
+
+    def _add_key(self, key: int) -> None:
+        blocks = self._blocks
+        if not blocks:
+            blocks.append([key])
+            return
+        place = min(bisect_left(blocks, key, key=_LAST), len(blocks) - 1)
+        block = blocks[place]
+        insort(block, key)
+        if len(block) > _BLOCK:
+            blocks[place : place + 1] = block[: _BLOCK // 2], block[_BLOCK // 2 :]

@@ -1,0 +1,48 @@
+"""The texts of client order ids: those of the accounts' latest orders, and of all open ones."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterator
+
+from matchengine.exchange.client_ids import FIRST_TEXT, REMEMBERED, unpack_texts
+
+
+class Texts:
+    """By account and number, the oldest first."""
+
+    def __init__(self) -> None:
+        self._texts: OrderedDict[tuple[int, int], str] = OrderedDict()
+
+    def __iter__(self) -> Iterator[tuple[int, str]]:
+        """(account, text) of all."""
+        return ((account, text) for (account, _), text in self._texts.items())
+
+    def get(self, account: int, number: int) -> str:
+        """The text of a number, or "" if it has none or that is not known."""
+        return self._texts.get((account, number), "") if number >= FIRST_TEXT else ""
+
+    def add(self, records: bytes, find: Callable[[int, int], object]) -> bool:
+        """Learn texts, and forget old ones whose orders ``find`` does not find; False, and no change, if malformed."""
+        found = unpack_texts(records)
+        if found is None:
+            return False
+        texts = self._texts
+        for name, text in found:
+            texts[name] = text
+            texts.move_to_end(name)
+        # Twice as many as have come, so that this ends soon and gets on even if most are open.
+        for _ in range(min(len(texts) - REMEMBERED, 2 * len(found))):
+            name, text = texts.popitem(last=False)
+            if find(*name):
+                texts[name] = text
+        return True
+
+    def load(self, records: bytes) -> Iterator[None]:
+        """Take in a block of a snapshot, text by text; ValueError for one that cannot be."""
+        found, before = unpack_texts(records), len(self._texts)
+        for name, text in found or ():
+            self._texts[name] = text
+            yield
+        if found is None or len(self._texts) != before + len(found):
+            raise ValueError("snapshot: a block has an invalid or repeated client id")
