@@ -55,6 +55,7 @@ def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     assert not any(name.endswith(".so") for name in inside)
 
 
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize(("choice", "status"), [("", 0), ("1", 1)])
 def test_a_build_without_a_compiler_goes_on_unless_it_has_to_compile(tmp_path, choice, status):
     shutil.copy(ROOT / "setup.py", tmp_path)

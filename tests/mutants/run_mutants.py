@@ -50,7 +50,7 @@ PARTS = {
     "sessions": Part("src/matchengine/replication/sessions", ("tests/replication/sessions",), 30),
     "exchange": Part("src/matchengine/exchange", ("tests/exchange",), 50),
     "reference": Part(
-        "src/matchengine/exchange/reference", ("tests/exchange/test_random_batches.py", "tests/exchange"), 60
+        "src/matchengine/exchange/reference", ("tests/exchange/test_released_histories.py", "tests/exchange"), 60
     ),
     "client": Part(
         "src/matchengine/replication/client",

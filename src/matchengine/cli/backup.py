@@ -166,7 +166,7 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
     """
     # Nothing listens there yet.  The node will ask for a certificate, if its address needs one.
     config = NodeConfig(id, address, data_dir, insecure=True)
-    exchange = ExchangeStateMachine(is_recorded=True)
+    exchange = ExchangeStateMachine()
     machine, directory = SessionMachine(exchange), data_dir / DIRECTORY
     kept = JournalStatus()
 

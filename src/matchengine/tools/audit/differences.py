@@ -18,7 +18,7 @@ from matchengine.venue.journal.records import MARK, ExecutedBatch
 
 RecordFields = Mapping[str, Any]
 
-#: What a recorder does not know, or knows otherwise, of an order that it has taken from a snapshot below level 7.
+#: What an engine does not know, or knows otherwise, of an order that it has taken from a snapshot below level 7.
 _SEEDED: Final = ("entry_time", "ord_type", "time_in_force", "flags", "cum_notional", "attributes")
 _NO_RECORD: Final[RecordFields] = {}
 _UPDATE_FIELDS: Final = ("action", "side", "reserved", "instrument", "order_id", "price", "quantity", "trade_id")
@@ -56,7 +56,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def first_difference(kept: ExecutedBatch, executed: ExecutedBatch, number: int) -> Difference | None:
-    """``number`` is the place of the batch in its entry.  Reports are equal but for what a recorder could not know."""
+    """``number`` is the place of the batch in its entry.  Reports are equal but for what an engine could not know."""
     found = next(_differences(kept, executed), None)
     if found is None:
         return None
