@@ -57,7 +57,7 @@ from matchengine.exchange.types import (
 #: Whether the kernel is compiled.  If not, the reference book executes all levels, with the same results.
 IS_COMPILED = True
 try:
-    from matchengine.exchange.kernel.kernel import Kernel
+    from matchengine.exchange.kernel import kernel as compiled
 except ImportError:
     IS_COMPILED = False
 
@@ -111,7 +111,7 @@ class MatchingEngine:
         self._adopt(self._new_books(level))
 
     def _new_books(self, level: int) -> Books:
-        books = Kernel if self._has_kernel and level >= levels.KERNEL_LEVEL else ReferenceBooks
+        books = compiled.Kernel if self._has_kernel and level >= levels.KERNEL_LEVEL else ReferenceBooks
         return books(level, self._seed, self._is_recorded)
 
     def _adopt(self, books: Books) -> None:
