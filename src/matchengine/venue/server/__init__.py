@@ -14,8 +14,9 @@ from matchengine.venue.server import feeds, journal
 from matchengine.venue.server.batches import check_layout
 from matchengine.venue.server.journal_pages import JournalPages
 from matchengine.venue.server.journal_upkeep import keep_up
+from matchengine.venue.server.level_warning import warn_of_reference_book
 from matchengine.venue.server.market_data import add_market_data
-from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of, warn_of_reference_book
+from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of
 from matchengine.venue.server.order_entry import add_order_entry
 from matchengine.venue.server.subscribers import Subscribers
 

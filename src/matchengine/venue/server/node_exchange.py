@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import time
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.codec import pack_batch
-from matchengine.exchange.levels import KERNEL_LEVEL
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
@@ -22,8 +20,6 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.types import Reason
     from matchengine.replication.host.raft_node import RaftNode
-
-logger = logging.getLogger(__name__)
 
 
 def level_of(node: RaftNode) -> int:
@@ -66,33 +62,6 @@ def add_exchange_metrics(node: RaftNode) -> None:
 
 def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:
     return {reason.name: count for reason, count in reasons.items()}
-
-
-# --- the reference book --------------------------------------------------------------------
-
-_LEVEL_POLL_S: Final = 0.5
-
-
-async def warn_of_reference_book(node: RaftNode) -> None:
-    """Say once, as soon as this node knows the cluster's level, if that is too low for the compiled kernel."""
-    is_current = False
-    while IS_COMPILED and not is_current:
-        await asyncio.sleep(_LEVEL_POLL_S)
-        if level_of(node) >= KERNEL_LEVEL:
-            return
-        if node.applied:
-            # A node that replays its log, or catches up, passes through the levels of the past.
-            with contextlib.suppress(MatchEngineError):
-                await node.read_index()
-                is_current = True
-    # The first leader of a new cluster may be about to set the level.
-    await asyncio.sleep(_LEVEL_POLL_S)
-    if is_current and level_of(node) < KERNEL_LEVEL:
-        text = (
-            "orders are matched by the reference book, which is slow: the compiled kernel needs machine level "
-            "%(needed)d, and the cluster is at %(level)d; run matchengine cluster upgrade"
-        )
-        logger.warning(text, {"needed": KERNEL_LEVEL, "level": level_of(node)})
 
 
 # --- order endings -------------------------------------------------------------------------

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from matchengine.errors import NotLeaderError
-from matchengine.venue.server import node_exchange
+from matchengine.venue.server import level_warning
 
 
 class LateNode:
@@ -29,8 +29,8 @@ class LateNode:
 def test_only_a_level_that_is_in_force_and_keeps_the_kernel_away_is_warned_of(
     monkeypatch, caplog, level, is_compiled, warnings
 ):
-    monkeypatch.setattr(node_exchange, "_LEVEL_POLL_S", 0)
-    monkeypatch.setattr(node_exchange, "IS_COMPILED", is_compiled)
-    monkeypatch.setattr(node_exchange, "level_of", lambda node: node.level)
-    asyncio.run(node_exchange.warn_of_reference_book(LateNode(level)))
+    monkeypatch.setattr(level_warning, "_POLL_S", 0)
+    monkeypatch.setattr(level_warning, "IS_COMPILED", is_compiled)
+    monkeypatch.setattr(level_warning, "level_of", lambda node: node.level)
+    asyncio.run(level_warning.warn_of_reference_book(LateNode(level)))
     assert caplog.text.count("the cluster is at 5; run matchengine cluster upgrade") == len(caplog.records) == warnings
