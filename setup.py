@@ -21,6 +21,8 @@ COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
 #: Hash codes rely on overflows that wrap around, and records are read through pointers of several types.  The last
 #: flags count, so those of the user are repeated.
 FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *os.environ.get("CFLAGS", "").split()]
+#: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
+DIRECTIVES = {"language_level": 3, "cdivision": True}
 
 
 def extensions(directory: str) -> list[Extension]:
@@ -38,7 +40,9 @@ def extensions(directory: str) -> list[Extension]:
         Extension(module_name(path), [str(path)], include_dirs=[str(path.parent)], extra_compile_args=FLAGS)
         for path in SOURCES
     ]
-    translated = cythonize(modules, include_path=["src"], build_dir=directory, language_level=3, quiet=True)
+    translated = cythonize(
+        modules, include_path=["src"], build_dir=directory, compiler_directives=DIRECTIVES, quiet=True
+    )
     for extension in translated:
         extension.optional = COMPILE != "1"
     return translated

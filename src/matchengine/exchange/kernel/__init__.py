@@ -1,12 +1,20 @@
-"""The production book: a struct of arrays in typed Python, compiled by mypyc where that is possible.
+"""The books in Cython, for the machine levels from ``KERNEL_LEVEL`` on; the reference book defines what they do.
 
-Nothing here holds an object for an order or a level.  Both are numbers of slots in parallel arrays
-(:mod:`~matchengine.exchange.kernel.order_pool`, :mod:`~matchengine.exchange.kernel.price_levels`); 0 stands for none.
+``kernel.pyx`` is what Python sees.  The ``.pxd`` files are modules of inline functions, which are compiled into it.
+Each imports only those above it in this list:
 
-Words that all files here use:
+* data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
+* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``
+* the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
+  ``check``
+* work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``
+* ``commands`` decodes a batch and runs all this; ``freeze`` and ``load`` write and read snapshots
 
-* A *side index* is ``2 * instrument + (0 for bids, 1 for asks)``: it numbers one side of one book.
-* A *key* is a price with its side in the sign: the negated price for a buy, the price for a sell.  The smallest key
-  is the best price on either side, and a taker with key ``t`` meets a maker with key ``m`` when ``t + m <= 0``.
-* Unsigned fields of the layout are held as signed numbers of the same bits.
+Words that all files use:
+
+* A *slot* is the number of a row in a pool.  Rows refer to each other by slots, and 0 stands for none.
+* A *key* is a price with its side in the sign: negated for a buy.  The smallest key is the best price on either side,
+  and a taker with the key ``t`` meets a maker with the key ``m`` when ``t + m <= 0``.
+* A *unit* of work is one command, one fill, or one order that is looked at.  No unit allocates or fails:
+  ``state.make_room`` runs between them.  So a pointer to a row is valid within a unit, and only slots outlast it.
 """

@@ -1,0 +1,316 @@
+# The life of an order: it opens, stands in the book or outside, and ends.  Every change of a queue is made here.
+
+from libc.stdint cimport int8_t, int64_t, uint8_t, uint32_t, uint64_t
+
+from matchengine.exchange.kernel cimport names, report, reserve
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.ladder cimport Ladder, Level, dequeue, enqueue, next_member
+from matchengine.exchange.kernel.pool cimport free_row, take_blank_row, take_row
+from matchengine.exchange.kernel.state cimport *
+
+
+# --- opening and ending ----------------------------------------------------------------------
+
+cdef inline Order* open_order(
+    State* state, uint64_t order_id, uint32_t account, uint64_t cl_ord_id, uint32_t instrument, uint8_t side,
+    int64_t price, int64_t leaves, uint32_t position,
+) noexcept:
+    """An order that has its names, is counted for its account, and stands nowhere."""
+    cdef Order* order = order_at(state, take_row(&state.pools.orders))
+    order.order_id, order.account, order.cl_ord_id = order_id, account, cl_ord_id
+    order.instrument, order.side, order.price, order.leaves = instrument, side, price, leaves
+    order.place.level = order.terms = order.ending = 0
+    order.kind, order.self_trade, order.auction = DISPLAYED, 0, 0
+    order.cum, order.notional = 0, 0
+    names.add_order(state, order)
+    reserve.hold(state, order, position)
+    return order
+
+
+cdef inline Terms* own_terms(State* state, Order* order) noexcept:
+    """The terms of an order, to be written."""
+    if not order.terms:
+        order.terms = take_blank_row(&state.pools.terms)
+    return terms_of(state, order)
+
+
+cdef inline void set_auction(State* state, Order* order, uint8_t auction) noexcept:
+    order.auction = auction
+    instrument_at(state, order.instrument).auction_orders += 1
+
+
+cdef inline void close_order(State* state, Order* order) noexcept:
+    """Forget an order that has been reported as ended, and cancel its OCO leg."""
+    cdef Order* leg = NULL
+    if order.place.level:
+        leave(state, order)
+    if order.terms:
+        leg = part(state, order)
+        stop_trailing(state, order)
+        free_row(&state.pools.terms, order.terms)
+    if order.ending:
+        remove_entry(state, &state.endings, order.ending)
+    if order.auction:
+        instrument_at(state, order.instrument).auction_orders -= 1
+    names.remove_order(state, order)
+    reserve.release(state, order)
+    free_row(&state.pools.orders, slot_of(state, order))
+    if leg:
+        cancel(state, leg, PARTNER_DONE, 0)
+
+
+cdef inline void cancel(State* state, Order* order, uint8_t reason, uint64_t orig_cl_ord_id) noexcept:
+    report.ended(state, order, EXEC_CANCELED, reason, orig_cl_ord_id)
+    close_order(state, order)
+
+
+cdef inline void expire(State* state, Order* order, uint8_t reason) noexcept:
+    report.ended(state, order, EXEC_EXPIRED, reason, 0)
+    close_order(state, order)
+
+
+# --- one cancels the other -------------------------------------------------------------------
+
+cdef inline void pair(State* state, Order* order, Order* leg) noexcept:
+    own_terms(state, order).oco_leg = slot_of(state, leg)
+    own_terms(state, leg).oco_leg = slot_of(state, order)
+
+
+cdef inline Order* part(State* state, Order* order) noexcept:
+    """Part an order from its OCO leg; returns that, or NULL."""
+    if not terms_of(state, order).oco_leg:
+        return NULL
+    cdef Order* leg = order_at(state, terms_of(state, order).oco_leg)
+    terms_of(state, order).oco_leg = terms_of(state, leg).oco_leg = 0
+    return leg
+
+
+cdef inline void cancel_leg(State* state, Order* order) noexcept:
+    """An order has traded or was triggered: cancel its OCO leg, if it has one."""
+    cdef Order* leg = part(state, order)
+    if leg:
+        cancel(state, leg, PARTNER_DONE, 0)
+
+
+# --- queues ----------------------------------------------------------------------------------
+
+cdef inline void rest(State* state, Order* order) noexcept:
+    """Put an order behind the others at its price, an iceberg with its next part."""
+    cdef Instrument* instrument = instrument_at(state, order.instrument)
+    if order.kind == HIDDEN:
+        # Turns are in snapshots, so a restored queue has the same order.
+        state.last_turn += 1
+        terms_of(state, order).turn = state.last_turn
+        queue_hidden(state, order)
+        return
+    order.shown = _next_part(instrument, order, terms_of(state, order).display) if order.terms else order.leaves
+    if instrument.rules[TOP_ORDER]:
+        _note_top(state, instrument, order)
+    queue_displayed(state, order)
+    report.book_changed(state, order, ADDED, order.shown)
+    if instrument.hidden_orders:
+        note_move(state, instrument)
+
+
+cdef inline void queue_displayed(State* state, Order* order) noexcept:
+    _queue(state, order, &instrument_at(state, order.instrument).book[order.side], key_of(order.side, order.price))
+
+
+cdef inline void queue_stop(State* state, Order* order, int64_t stop_price) noexcept:
+    """Let an order wait behind those with the same stop price, which may have been reached already."""
+    cdef Instrument* instrument = instrument_at(state, order.instrument)
+    order.kind, order.shown = WAITING, order.leaves
+    instrument.waiting_orders += 1
+    _queue(state, order, &instrument.stops[order.side], -key_of(order.side, stop_price))
+    note_move(state, instrument)
+
+
+cdef inline void queue_hidden(State* state, Order* order) noexcept:
+    """Put an order that has its turn behind the others of its group and limit."""
+    cdef Instrument* instrument = instrument_at(state, order.instrument)
+    cdef Terms* terms = terms_of(state, order)
+    cdef uint32_t* link = _link_to_group(state, order)
+    cdef Group* group = group_at(state, link[0])
+    if group.peg != terms.peg or group.peg_offset != terms.peg_offset:
+        terms.group = take_row(&state.pools.groups)
+        group = group_at(state, terms.group)
+        group[0] = Group(link[0], Ladder(0, 0), terms.peg, terms.peg_offset)
+        link[0] = terms.group
+    terms.group, order.shown = link[0], order.leaves
+    instrument.hidden_orders += 1
+    _queue(state, order, &group.orders, limit_key(order.side, order.price))
+    note_move(state, instrument)
+
+
+cdef inline void leave(State* state, Order* order) noexcept:
+    """Take an order out of its queue."""
+    cdef Instrument* instrument = instrument_at(state, order.instrument)
+    if order.kind == DISPLAYED:
+        report.book_changed(state, order, DELETED, order.shown)
+        _unqueue(state, order, &instrument.book[order.side])
+    elif order.kind == WAITING:
+        instrument.waiting_orders -= 1
+        _unqueue(state, order, &instrument.stops[order.side])
+    else:
+        _leave_group(state, instrument, order)
+    if instrument.hidden_orders:
+        note_move(state, instrument)
+
+
+cdef inline void lower(State* state, Order* order, int64_t leaves) noexcept:
+    """Lower what an order has open, where it stands; an iceberg shows as much as before, as long as it can."""
+    cdef Level* level = level_of(state, &order.place)
+    cdef int64_t lost = order.shown - min(order.shown, leaves)
+    if lost and order.kind == DISPLAYED:
+        report.book_changed(state, order, REDUCED, lost)
+    level.shown -= lost
+    level.leaves -= order.leaves - leaves
+    order.shown -= lost
+    reserve.resize(state, order, leaves)
+
+
+cdef inline void take_fill(State* state, Order* maker, int64_t quantity) noexcept:
+    """Take a settled fill out of the maker's queue.  The update of the trade has said what is gone."""
+    cdef Level* level = level_of(state, &maker.place)
+    level.shown -= quantity
+    level.leaves -= quantity
+    maker.shown -= quantity
+    if not maker.shown and maker.kind == DISPLAYED:
+        _unqueue(state, maker, &instrument_at(state, maker.instrument).book[maker.side])
+        # The next part queues behind the others, as at TSX and CME.
+        if maker.leaves:
+            rest(state, maker)
+    if maker.leaves:
+        cancel_leg(state, maker)
+    else:
+        close_order(state, maker)
+
+
+cdef inline void note_move(State* state, const Instrument* instrument) noexcept:
+    """Look, before the next command, for stops that have been reached, and for hidden orders that meet."""
+    if not state.tasks & TRIGGERING:
+        state.tasks |= TRIGGERING
+        state.first_moved = state.last_moved = instrument.number
+    state.first_moved = min(state.first_moved, instrument.number)
+    state.last_moved = max(state.last_moved, instrument.number)
+
+
+cdef inline uint32_t first_order(const State* state, const Instrument* instrument, uint8_t kind, uint8_t side) noexcept:
+    """The first one of a kind and side, in the order of snapshots and mass cancels; or 0."""
+    if kind == HIDDEN:
+        return best_level(state, &group_at(state, instrument.groups[side]).orders).first
+    if kind == WAITING:
+        return best_level(state, &instrument.stops[side]).first
+    return best_level(state, &instrument.book[side]).first
+
+
+cdef inline uint32_t next_order(const State* state, const Order* order) noexcept:
+    cdef uint32_t slot = next_member(&state.pools.ladders, &order.place)
+    if slot or order.kind != HIDDEN:
+        return slot
+    return best_level(state, &group_at(state, group_at(state, terms_of(state, order).group).next).orders).first
+
+
+cdef inline uint8_t first_side(uint8_t kind) noexcept:
+    """In that order, bids come before asks, and stops to sell before those to buy."""
+    return SELL if kind == WAITING else BUY
+
+
+cdef inline void _queue(State* state, Order* order, Ladder* ladder, int64_t key) noexcept:
+    cdef Level* level = enqueue(&state.pools.ladders, ladder, key, &state.pools.orders, slot_of(state, order))
+    level.shown += <uint64_t> order.shown
+    level.leaves += <uint64_t> order.leaves
+
+
+cdef inline void _unqueue(State* state, Order* order, Ladder* ladder) noexcept:
+    cdef Level* level = level_of(state, &order.place)
+    level.shown -= <uint64_t> order.shown
+    level.leaves -= <uint64_t> order.leaves
+    dequeue(&state.pools.ladders, ladder, &state.pools.orders, slot_of(state, order))
+
+
+cdef inline uint32_t* _link_to_group(State* state, const Order* order) noexcept:
+    """The link to the group of a hidden order, or to where that belongs."""
+    cdef const Terms* terms = terms_of(state, order)
+    cdef uint32_t* link = &instrument_at(state, order.instrument).groups[order.side]
+    cdef Group* group = group_at(state, link[0])
+    while link[0] and (group.peg < terms.peg or (group.peg == terms.peg and group.peg_offset < terms.peg_offset)):
+        link = &group.next
+        group = group_at(state, link[0])
+    return link
+
+
+cdef inline void _leave_group(State* state, Instrument* instrument, Order* order) noexcept:
+    cdef uint32_t slot = terms_of(state, order).group
+    instrument.hidden_orders -= 1
+    _unqueue(state, order, &group_at(state, slot).orders)
+    # A search looks at all groups, so empty ones must not stay.
+    if not group_at(state, slot).orders.best:
+        _link_to_group(state, order)[0] = group_at(state, slot).next
+        free_row(&state.pools.groups, slot)
+
+
+cdef inline int64_t _next_part(const Instrument* instrument, const Order* order, int64_t display) noexcept:
+    """What an order shows.  Once an iceberg has traded, a seed may choose from half of ``display`` up to all."""
+    cdef uint64_t seed = instrument.rules[REFRESH_SEED], mixed
+    if display and seed and order.cum:
+        # The formula is replicated behaviour: every node has to show the same part.
+        mixed = <uint32_t> order.order_id * 0x5851F42DULL ^ seed
+        mixed = <uint32_t> (mixed ^ mixed >> 31 ^ order.cum) * 0x5851F42DULL
+        display -= (mixed >> 16) % (display // 2 + 1)
+    return min(display, order.leaves) if display else order.leaves
+
+
+cdef inline void _note_top(const State* state, Instrument* instrument, const Order* order) noexcept:
+    """Note whether an order makes the best price of its side, which it may lose with its place."""
+    cdef const Level* best = best_level(state, &instrument.book[order.side])
+    cdef int64_t* top = &instrument.rules[TOP_BID if order.side == BUY else TOP_ASK]
+    if not best.first or key_of(order.side, order.price) < best.key:
+        top[0] = order.order_id
+    elif <uint64_t> top[0] == order.order_id:
+        top[0] = 0
+
+
+# --- times and marks -------------------------------------------------------------------------
+
+cdef inline uint32_t add_entry(State* state, Ladder* ladder, int64_t key, uint32_t subject) noexcept:
+    cdef uint32_t slot = take_row(&state.pools.entries)
+    entry_at(state, slot).subject = subject
+    enqueue(&state.pools.ladders, ladder, key, &state.pools.entries, slot)
+    return slot
+
+
+cdef inline void remove_entry(State* state, Ladder* ladder, uint32_t slot) noexcept:
+    dequeue(&state.pools.ladders, ladder, &state.pools.entries, slot)
+    free_row(&state.pools.entries, slot)
+
+
+cdef inline int64_t key_of_entry(const State* state, uint32_t slot) noexcept:
+    """0 for no entry."""
+    return level_of(state, &entry_at(state, slot).place).key
+
+
+cdef inline void set_ending(State* state, Order* order, int64_t time) noexcept:
+    order.ending = add_entry(state, &state.endings, time, slot_of(state, order))
+
+
+cdef inline void set_timer(State* state, uint32_t slot, int64_t time) noexcept:
+    """Set when all orders of an account are canceled; 0 for never."""
+    cdef Account* account = account_at(state, slot)
+    if account.timer:
+        remove_entry(state, &state.timers, account.timer)
+    account.timer = add_entry(state, &state.timers, time, slot) if time else 0
+
+
+cdef inline void trail(State* state, Order* order, int64_t mark, int64_t distance) noexcept:
+    """Let the stop price of an order follow when a trade passes ``mark``."""
+    cdef Ladder* marks = &instrument_at(state, order.instrument).marks[order.side]
+    terms_of(state, order).trail = add_entry(state, marks, key_of(order.side, mark), slot_of(state, order))
+    terms_of(state, order).distance = distance
+
+
+cdef inline void stop_trailing(State* state, Order* order) noexcept:
+    cdef Terms* terms = terms_of(state, order)
+    if terms.trail:
+        remove_entry(state, &instrument_at(state, order.instrument).marks[order.side], terms.trail)
+        terms.trail = terms.distance = 0

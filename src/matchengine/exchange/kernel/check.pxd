@@ -1,0 +1,483 @@
+# The stage that finds the first rule that the command under way breaks.  Each function returns that Reason, or 0.
+#
+# Rules of this file.  The order of the checks is replicated behaviour, and docs/layout.md lists it.  Nothing is changed
+# but the command, which gets the price and the quantity that it leaves to the book, and the rate of its account.
+
+from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
+
+from matchengine.exchange.kernel cimport names, pegs, rules
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.records cimport *
+from matchengine.exchange.kernel.settle cimport MILLION
+from matchengine.exchange.kernel.state cimport *
+
+cdef enum:
+    A_SECOND = 1000000000
+    # Of a positive number of 64 bits.
+    MAX_DIGITS = 19
+
+
+# --- what a command says ---------------------------------------------------------------------
+
+cdef inline uint8_t ord_type(const Command* command) noexcept:
+    return command.how & 15
+
+
+cdef inline uint8_t time_in_force(const Command* command) noexcept:
+    return command.how >> 4
+
+
+cdef inline uint8_t self_trade(const Command* command) noexcept:
+    return (command.flags & SELF_TRADE_BITS) // SELF_TRADE
+
+
+cdef inline bint is_stop(const Command* command) noexcept:
+    return ord_type(command) in (STOP, STOP_LIMIT)
+
+
+cdef inline bint takes_a_name(const Command* command) noexcept:
+    return command.cl_ord_id and command.cl_ord_id != command.orig_cl_ord_id
+
+
+cdef inline int64_t leaves_after(const Command* command, const Order* order) noexcept:
+    """What a REPLACE leaves open; 0 or less if the order has traded its new quantity."""
+    return command.quantity if command.flags & QUANTITY_IS_LEAVES else command.quantity - order.cum
+
+
+cdef inline int64_t trail_distance(const Attributes* attributes) noexcept:
+    return -attributes.stop_price if attributes.trail == TRAIL_PERCENT else attributes.stop_price
+
+
+cdef inline int64_t stop_price(const State* state, const Instrument* instrument) noexcept:
+    """That of the new order; 0 if it has none, or finds no trade to follow."""
+    if state.attributes.trail:
+        return pegs.trailed(state.command.side, instrument.last_price, trail_distance(&state.attributes))
+    return state.attributes.stop_price
+
+
+cdef inline uint8_t hidden_peg(const State* state, const Instrument* instrument) noexcept:
+    """What the new order follows or waits for if it will be hidden, or 0."""
+    if state.attributes.peg > FLOATING:
+        return state.attributes.peg - FLOATING
+    return FOR_CLOSE if time_in_force(&state.command) == AT_THE_CLOSE and instrument.rules[PHASE] != CLOSING_AUCTION else 0
+
+
+cdef inline Order* oco_leg(const State* state) noexcept:
+    """The order that the new one names, if the two can be legs; or NULL."""
+    cdef const Command* command = &state.command
+    cdef Order* leg = order_at(state, names.find_order(state, command.account, state.attributes.oco_leg))
+    if not _lasts(command) or leg.instrument != command.instrument or leg.side != command.side:
+        return NULL
+    if leg.cum or leg.auction or terms_of(state, leg).oco_leg:
+        return NULL
+    # One is in the book and the other one waits: two in the book could both be part of one fill.
+    return leg if leg.kind == (DISPLAYED if is_stop(command) else WAITING) else NULL
+
+
+cdef inline bint _has_limit(const Command* command) noexcept:
+    return ord_type(command) in (LIMIT, STOP_LIMIT)
+
+
+cdef inline bint _can_rest(const Command* command) noexcept:
+    return _has_limit(command) and time_in_force(command) not in (IOC, FOK)
+
+
+cdef inline bint _lasts(const Command* command) noexcept:
+    return ord_type(command) != MARKET and time_in_force(command) in (DAY, GTC, GTD)
+
+
+# --- new orders ------------------------------------------------------------------------------
+
+cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position) noexcept:
+    """``account`` and ``position`` are slots, or 0."""
+    cdef const Command* command = &state.command
+    cdef uint8_t reason = _form_of_new(state)
+    if reason:
+        return reason
+    if names.find_order(state, command.account, command.cl_ord_id):
+        return DUPLICATE_CL_ORD_ID
+    if _is_one_too_many(state, account):
+        return TOO_MANY_ACCOUNTS
+    cdef const Instrument* instrument = instrument_at(state, command.instrument)
+    if not _fits_phase(state, instrument.rules[PHASE]):
+        return INSTRUMENT_DELISTED if instrument.rules[PHASE] == DELISTED else NOT_IN_THIS_PHASE
+    cdef bint is_hidden = hidden_peg(state, instrument)
+    if state.attributes.peg and not is_hidden and not _give_pegged_price(state, instrument):
+        return NO_PRICE_FOR_PEG
+    if command.flags & POST_ONLY and not is_hidden:
+        _reprice_post_only(state, instrument, command.side)
+    cdef int64_t stop = stop_price(state, instrument), valued_at = 0
+    if instrument.has_rules or position:
+        valued_at = rules.valuation_price(state, instrument, command.side, command.price, stop, state.attributes.peg > FLOATING)
+        reason = _limits_of_instrument(instrument, command, valued_at, True)
+        if reason:
+            return reason
+    if state.attributes.trail and not stop:
+        return INVALID_STOP_PRICE
+    if state.attributes.oco_leg and not oco_leg(state):
+        return INVALID_PARTNER
+    if position:
+        reason = _limits_of_position(position_at(state, position), command, command.side, valued_at, command.quantity)
+    # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
+    reason = reason or _limits_of_account(state, account_at(state, account), True)
+    return reason or (0 if is_hidden else _post_only(state, instrument, command.side))
+
+
+cdef inline uint8_t _form_of_new(const State* state) noexcept:
+    """What the command breaks, whatever the state of the book is."""
+    cdef const Command* command = &state.command
+    if command.invalid:
+        return _from_gateway(command)
+    if command.flags and not _has_flags_of_new(command):
+        return INVALID_FLAGS
+    if not 0 < command.instrument < state.pools.instruments.used:
+        return UNKNOWN_INSTRUMENT
+    if not BUY <= command.side <= SELL:
+        return INVALID_SIDE
+    if not MARKET <= ord_type(command) <= STOP_LIMIT:
+        return INVALID_ORD_TYPE
+    if not _has_time_in_force(command):
+        return INVALID_TIME_IN_FORCE
+    if not _has_limit(command):
+        if command.price:
+            return PRICE_NOT_ALLOWED
+    # A pegged order may have no price of its own.
+    elif command.price <= 0 and (command.price or not state.attributes.peg):
+        return PRICE_NEGATIVE if command.price else PRICE_ZERO
+    if command.quantity <= 0:
+        return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
+    if not command.cl_ord_id:
+        return INVALID_CL_ORD_ID
+    if state.attributes.type or is_stop(command) or time_in_force(command) == GTD:
+        return _attributes(command, &state.attributes, state.time)
+    return 0
+
+
+cdef inline bint _has_flags_of_new(const Command* command) noexcept:
+    cdef uint8_t others = command.flags & ~SELF_TRADE_BITS
+    if others and not (others == POST_ONLY and ord_type(command) == LIMIT and _can_rest(command)):
+        return False
+    return self_trade(command) <= DECREMENT
+
+
+cdef inline bint _has_time_in_force(const Command* command) noexcept:
+    if time_in_force(command) in (DAY, GTC, GTD):
+        return True
+    # A stop order waits, so it cannot be for now.
+    if time_in_force(command) in (IOC, FOK):
+        return not is_stop(command)
+    return time_in_force(command) in (AT_THE_OPENING, AT_THE_CLOSE) and ord_type(command) == LIMIT
+
+
+cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time) noexcept:
+    if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0):
+        return INVALID_STOP_PRICE
+    if given.trail > TRAIL_PERCENT or (given.trail and not is_stop(command)):
+        return INVALID_STOP_PRICE
+    if given.trail == TRAIL_PERCENT and given.stop_price >= pegs.WHOLE:
+        return INVALID_STOP_PRICE
+    if given.display < 0 or (given.display and not _can_rest(command)) or _has_too_many_parts(command.quantity, given.display):
+        return INVALID_DISPLAY_QUANTITY
+    if not 0 <= given.min_quantity <= command.quantity:
+        return INVALID_MIN_QUANTITY
+    # The minimum has to trade when the order comes, and neither of these does that.
+    if given.min_quantity and (is_stop(command) or command.flags & POST_ONLY):
+        return INVALID_MIN_QUANTITY
+    if given.expire_time <= time if time_in_force(command) == GTD else given.expire_time != 0:
+        return INVALID_EXPIRE_TIME
+    return 0 if _has_valid_peg(command, given) else INVALID_PEG
+
+
+cdef inline bint _has_too_many_parts(int64_t quantity, int64_t display) noexcept:
+    return display and (quantity - 1) // display >= MAX_PARTS
+
+
+cdef inline bint _has_valid_peg(const Command* command, const Attributes* given) noexcept:
+    if not given.peg:
+        return not given.peg_offset
+    if ord_type(command) != LIMIT or given.peg <= FLOATING:
+        return ord_type(command) == LIMIT and pegs.is_peg(given.peg)
+    # A floating order needs nothing for which it would have to be in the book.  Of two that meet, one has to take.
+    if given.display or given.min_quantity or given.oco_leg or command.flags & POST_ONLY:
+        return False
+    return _lasts(command) and pegs.can_float(given.peg - FLOATING, given.peg_offset)
+
+
+cdef inline bint _fits_phase(const State* state, int64_t phase) noexcept:
+    """See matchengine.exchange.phases."""
+    cdef uint8_t lasting = time_in_force(&state.command)
+    if phase == CONTINUOUS and lasting != AT_THE_CLOSE:
+        return lasting != AT_THE_OPENING
+    if phase in (CLOSED, HALTED, DELISTED) or ord_type(&state.command) == MARKET:
+        return False
+    # While orders are collected, nothing trades at once, and there are no best prices.
+    if state.attributes.min_quantity or 0 < state.attributes.peg < FLOATING or lasting in (IOC, FOK):
+        return False
+    return lasting != AT_THE_OPENING or phase in (PRE_OPEN, OPENING_AUCTION)
+
+
+cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) noexcept:
+    """False, and no change, if there is none."""
+    cdef Command* command = &state.command
+    cdef int64_t price = pegs.entry_price(
+        state, instrument, command.side, state.attributes.peg, state.attributes.peg_offset, command.price
+    )
+    price = rules.rounded(instrument, command.side, price)
+    command.price = price or command.price
+    return price != 0
+
+
+# --- commands on open orders -----------------------------------------------------------------
+
+cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
+    """A CANCEL, a REDUCE or a REPLACE, whose order has been found."""
+    cdef const Command* command = &state.command
+    if command.invalid:
+        return _from_gateway(command)
+    if state.attributes.type:
+        return TERMS_NOT_ALLOWED
+    if command.type == REPLACE:
+        return _form_of_replace(state, order) or _replacement(state, order)
+    if command.flags:
+        return INVALID_FLAGS
+    if command.type == CANCEL or command.quantity > 0:
+        return 0
+    return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
+
+
+cdef inline uint8_t _form_of_replace(const State* state, const Order* order) noexcept:
+    cdef const Command* command = &state.command
+    if self_trade(command) > DECREMENT:
+        return INVALID_FLAGS
+    if command.flags & KEEP_PRICE:
+        if command.price:
+            return PRICE_NOT_ALLOWED
+    elif command.price <= 0:
+        return PRICE_NEGATIVE if command.price else PRICE_ZERO
+    if command.flags & KEEP_QUANTITY:
+        if command.quantity:
+            return QUANTITY_NOT_ALLOWED
+    elif command.quantity <= 0:
+        return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
+    elif command.flags & QUANTITY_IS_LEAVES and command.quantity > INT64_MAX - order.cum:
+        return QUANTITY_OVERFLOW
+    if command.flags & POST_ONLY and (order.kind == WAITING or _is_floating(state, order)):
+        return INVALID_FLAGS
+    # Its sender cannot know whether a stop still waits, and has to name the prevention in case it does not.
+    if order.kind == WAITING and self_trade(command) and state.level < LENIENT_CHANGES:
+        return INVALID_FLAGS
+    if takes_a_name(command) and names.find_order(state, command.account, command.cl_ord_id):
+        return DUPLICATE_CL_ORD_ID
+    # It becomes a market order when its stop price is reached.
+    return PRICE_NOT_ALLOWED if order.kind == WAITING and command.price and not order.price else 0
+
+
+cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
+    """Why the instrument, its book or the account does not take the new price and quantity now."""
+    cdef Command* command = &state.command
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    cdef const Terms* terms = terms_of(state, order)
+    if command.flags & KEEP_PRICE:
+        command.price = order.price
+    if command.flags & KEEP_QUANTITY:
+        command.flags |= QUANTITY_IS_LEAVES
+        command.quantity = order.leaves
+    cdef int64_t leaves = leaves_after(command, order), valued_at
+    # An iceberg of an older level may have too many parts already.
+    if _has_too_many_parts(leaves, terms.display) and leaves > order.leaves:
+        return INVALID_DISPLAY_QUANTITY
+    if command.price == order.price and leaves < order.leaves and not command.flags & LOSE_PLACE:
+        if state.level >= LENIENT_CHANGES:
+            return 0  # it is a reduction
+    if rules.is_shut(instrument):
+        return NOT_IN_THIS_PHASE
+    if command.flags & POST_ONLY and order.kind == DISPLAYED:
+        _reprice_post_only(state, instrument, order.side)
+    cdef uint8_t reason = 0
+    if instrument.has_rules or order.position:
+        valued_at = rules.valuation_price(state, instrument, order.side, command.price, terms.stop_price, _is_floating(state, order))
+        reason = _limits_of_instrument(instrument, command, valued_at, False) or _limits_of_position(
+            position_at(state, order.position), command, order.side, valued_at, <int128_t> leaves - order.leaves
+        )
+    reason = reason or _limits_of_account(state, account_at(state, order.account), False)
+    return reason or (_post_only(state, instrument, order.side) if order.kind == DISPLAYED else 0)
+
+
+cdef inline bint _is_floating(const State* state, const Order* order) noexcept:
+    return order.kind == HIDDEN and terms_of(state, order).peg != FOR_CLOSE
+
+
+# --- limits ----------------------------------------------------------------------------------
+
+cdef inline uint8_t _limits_of_instrument(
+    const Instrument* instrument, const Command* command, int64_t valued_at, bint is_new
+) noexcept:
+    """What is left of an old order may be below the minimums."""
+    cdef const int64_t* rule = &instrument.rules[0]
+    cdef int64_t price = command.price, quantity = command.quantity
+    if rules.rounded(instrument, BUY, price) != price:
+        return PRICE_OFF_TICK
+    if price and (price < rule[LOW_PRICE] or _exceeds(price, rule[HIGH_PRICE])):
+        return PRICE_OUT_OF_LIMITS
+    if (is_new and quantity < rule[MIN_QUANTITY]) or _exceeds(quantity, rule[MAX_QUANTITY]):
+        return QUANTITY_OUT_OF_LIMITS
+    if is_new and price and <int128_t> price * quantity < rule[MIN_AMOUNT]:
+        return AMOUNT_OUT_OF_LIMITS
+    return AMOUNT_OUT_OF_LIMITS if _exceeds(<int128_t> valued_at * quantity, rule[MAX_AMOUNT]) else 0
+
+
+cdef inline uint8_t _limits_of_position(
+    const Position* position, const Command* command, uint8_t side, int64_t valued_at, int128_t added
+) noexcept:
+    """``added`` is how much more the account would have open on the side."""
+    if _exceeds(command.quantity, position.max_order_quantity):
+        return QUANTITY_OUT_OF_LIMITS
+    if _exceeds(<int128_t> valued_at * command.quantity, position.max_order_notional):
+        return AMOUNT_OUT_OF_LIMITS
+    if not position.max_position:
+        return 0
+    cdef Sum held = difference(&position.bought if side == BUY else &position.sold, &position.sold if side == BUY else &position.bought)
+    # Open orders have at most 93 bits.  After changes to smaller lots, a position may have so many that only its sign counts.
+    cdef int64_t top = <int64_t> (held.low >> 64) >> 40
+    if top != <int64_t> held.high or not -1 <= top <= 0:
+        return 0 if <int64_t> held.high < 0 else POSITION_OUT_OF_LIMITS
+    return POSITION_OUT_OF_LIMITS if <int128_t> (held.low + position.open[side]) + added > position.max_position else 0
+
+
+cdef inline uint8_t _limits_of_account(const State* state, Account* account, bint is_new) noexcept:
+    if account.is_blocked:
+        return ACCOUNT_BLOCKED
+    if is_new and _exceeds(account.open_orders + 1, account.max_orders):
+        return TOO_MANY_ORDERS
+    if not account.max_rate:
+        return 0
+    # Whole seconds, because a window that slides would need the time of every command.
+    if account.second != state.time // A_SECOND:
+        account.second, account.rate = state.time // A_SECOND, 0
+    if account.rate >= account.max_rate:
+        return TOO_FAST
+    account.rate += 1
+    return 0
+
+
+cdef inline bint _exceeds(int128_t value, int64_t limit) noexcept:
+    """The limit 0 stands for none."""
+    return limit and value > limit
+
+
+cdef inline bint _is_one_too_many(const State* state, uint32_t account) noexcept:
+    """Accounts are never forgotten, because their reports are numbered without gaps.  So there can only be so many."""
+    if state.listed_accounts < MAX_ACCOUNTS:
+        return False
+    return not 0 < account_at(state, account).rank <= MAX_ACCOUNTS
+
+
+# --- post-only -------------------------------------------------------------------------------
+
+cdef inline bint _would_take(const State* state, const Instrument* instrument, uint8_t side) noexcept:
+    """Hidden orders do not count, or the answer would tell where they are.  They give way to the order."""
+    return level_met(state, instrument, side, key_of(side, state.command.price)) and rules.is_continuous(instrument)
+
+
+cdef inline uint8_t _post_only(const State* state, const Instrument* instrument, uint8_t side) noexcept:
+    return POST_ONLY_WOULD_TRADE if state.command.flags & POST_ONLY and _would_take(state, instrument, side) else 0
+
+
+cdef inline void _reprice_post_only(State* state, const Instrument* instrument, uint8_t side) noexcept:
+    """Give the command the next price at which it does not trade, if the instrument wants that."""
+    cdef int64_t price = state.command.price, other = best_price(state, instrument, opposite(side))
+    # A price that the order may not have stays, and is rejected; so does one that has no such neighbour.
+    if not instrument.rules[REPRICE_POST_ONLY] or rules.allowed(instrument, side, price) != price:
+        return
+    if _would_take(state, instrument, side) and (side == BUY or other != INT64_MAX):
+        state.command.price = rules.rounded(instrument, side, other - 1 if side == BUY else other + 1) or price
+
+
+# --- other commands --------------------------------------------------------------------------
+
+cdef inline uint8_t cancel_all(const State* state, uint32_t account) noexcept:
+    cdef const Command* command = &state.command
+    cdef Attributes others = state.attributes
+    cdef uint8_t reason = _address(state, True)
+    if reason:
+        return reason
+    if command.side > SELL:
+        return INVALID_SIDE
+    # With attributes, it takes effect later, and only for a whole account.
+    others.expire_time = 0
+    if others.type and (command.instrument or command.side or has_any(&others)):
+        return TERMS_NOT_ALLOWED
+    if not 0 <= state.attributes.expire_time <= INT64_MAX - state.time:
+        return INVALID_EXPIRE_TIME
+    if _is_delisted(state):
+        return INSTRUMENT_DELISTED
+    if state.is_from_operator:
+        return 0 if command.instrument else UNKNOWN_INSTRUMENT
+    # An account beyond the limit, which machine level 1 has let in, can still cancel at once.
+    if _is_one_too_many(state, account) and (others.type or not account_at(state, account).rank):
+        return TOO_MANY_ACCOUNTS
+    return 0
+
+
+cdef inline uint8_t set_rule(const State* state) noexcept:
+    """A price step is checked later, against those that there are."""
+    cdef uint8_t reason = _address(state, False)
+    if not reason and state.command.side != PRICE_STEP and not 0 <= state.command.price <= _most_of(state.command):
+        return INVALID_RULE
+    return reason or (INSTRUMENT_DELISTED if _is_delisted(state) else 0)
+
+
+cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
+    cdef uint8_t reason = _address(state, True), limit = state.command.side
+    cdef int64_t most = 1 if limit == BLOCKED else UINT32_MAX if limit == GROUP else INT64_MAX
+    if reason:
+        return reason
+    if not (MAX_ORDER_QUANTITY <= limit <= MAX_POSITION if state.command.instrument else BLOCKED <= limit <= MAX_RATE):
+        return INVALID_LIMIT
+    if not 0 <= state.command.price <= most:
+        return INVALID_LIMIT
+    if _is_delisted(state):
+        return INSTRUMENT_DELISTED
+    return TOO_MANY_ACCOUNTS if _is_one_too_many(state, account) else 0
+
+
+cdef inline int64_t _most_of(Command command) noexcept:
+    """The highest value of the rule that a command sets, or -1 if it cannot set it so."""
+    cdef uint8_t rule = command.side
+    if rule == PHASE:
+        if command.price in (CONTINUOUS, PRE_OPEN, OPENING_AUCTION, CLOSING_AUCTION, CLOSED, HALTED, VOLATILITY_AUCTION):
+            return command.price
+    elif rule in (POSITIONS, PRO_RATA, REPRICE_POST_ONLY, TOP_ORDER, ANONYMOUS, CANCEL_BEYOND_BAND):
+        return 1
+    elif rule in (CONTINUOUS_AT, PRE_OPEN_AT, OPENING_AUCTION_AT, CLOSING_AUCTION_AT, CLOSED_AT):
+        return A_DAY
+    elif rule in (MAKER_FEE, TAKER_FEE):
+        return MILLION
+    elif rule == PRICE_DIGITS:
+        return MAX_DIGITS
+    elif LOW_PRICE <= rule <= AUCTION_TIME or rule in (MIN_SHARE, REFRESH_SEED, STATIC_BAND, REFERENCE_PRICE):
+        return INT64_MAX
+    return -1
+
+
+cdef inline uint8_t _address(const State* state, bint may_be_for_all) noexcept:
+    """What these commands have in common; the instrument 0 stands for all."""
+    cdef const Command* command = &state.command
+    if command.invalid:
+        return _from_gateway(command)
+    if command.flags:
+        return INVALID_FLAGS
+    if command.instrument >= state.pools.instruments.used or not (command.instrument or may_be_for_all):
+        return UNKNOWN_INSTRUMENT
+    return 0
+
+
+cdef inline bint _is_delisted(const State* state) noexcept:
+    return instrument_at(state, state.command.instrument).rules[PHASE] == DELISTED
+
+
+cdef inline uint8_t _from_gateway(const Command* command) noexcept:
+    """Why a gateway has refused the command."""
+    if command.invalid == ACCOUNT_NOT_GRANTED or (command.invalid < 64 and GATEWAY_REASONS >> command.invalid & 1):
+        return command.invalid
+    return UNKNOWN_COMMAND

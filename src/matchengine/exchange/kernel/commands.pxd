@@ -1,0 +1,308 @@
+# Decodes the commands of a batch, and leads each through the stages: check, reserve, match, settle, report.
+#
+# Rules of this file.  What a command has caused is finished before the next one, so no result depends on where a batch
+# or a step ends.
+
+from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.string cimport memset
+
+from matchengine.exchange.kernel cimport (
+    auction, book, check, fill_check, mass_cancel, match, names, report, reserve, rules, triggers,
+)
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.ladder cimport Level
+from matchengine.exchange.kernel.records cimport Attributes, Command
+from matchengine.exchange.kernel.state cimport *
+
+
+cdef inline void begin(State* state) noexcept:
+    """Begin a batch with what has come about by time, whose reports name no command."""
+    memset(&state.command, 0, sizeof(Command))
+    memset(&state.attributes, 0, sizeof(Attributes))
+    state.command_position = state.commands_read = 0
+    state.is_expiring = 0 < next_end(state) <= state.time
+    state.tasks = EXPIRING if state.is_expiring else 0
+
+
+cdef inline bint run(State* state) noexcept:
+    """Do at most UNITS units of work; whether all commands up to ``state.end`` are done."""
+    cdef int64_t pause = max(state.work - UNITS, 0)
+    while state.work > pause:
+        state.work -= 1
+        if state.tasks & MATCHING:
+            match.go_on(state)
+        elif state.tasks:
+            _go_on_with_task(state)
+        elif state.unread != state.end:
+            _decode(state)
+        else:
+            return True
+    return not state.tasks and state.unread == state.end
+
+
+cdef inline void _go_on_with_task(State* state) noexcept:
+    if state.tasks & COUNTING:
+        reserve.count_next(state)
+    elif state.tasks & CHECKING_FILL:
+        fill_check.go_on(state)
+    elif state.tasks & CANCELING:
+        mass_cancel.go_on(state)
+    elif state.tasks & AUCTIONING:
+        auction.go_on(state)
+    elif state.tasks & TRIGGERING:
+        triggers.go_on(state)
+    else:
+        _expire_next(state)
+
+
+cdef inline void _decode(State* state) noexcept:
+    cdef const Command* record = state.unread
+    state.unread += 1
+    if record.type == TERMS:
+        state.attributes = (<const Attributes*> record)[0]
+        state.attributes.reserved = 0
+        return
+    state.command, state.command_position = record[0], state.commands_read
+    state.commands_read += 1
+    if record.type == NEW:
+        _new(state)
+    elif record.type in (CANCEL, REPLACE, REDUCE):
+        _amend(state)
+    elif record.type == CANCEL_ALL:
+        _cancel_all(state)
+    elif record.type == SET_RULE and state.is_from_operator:
+        _set_rule(state)
+    elif record.type == SET_LIMIT and state.is_from_operator:
+        _set_limit(state)
+    else:
+        report.rejected(state, UNKNOWN_COMMAND)
+    # Attributes are for one command, even if that was rejected.
+    if state.attributes.type:
+        memset(&state.attributes, 0, sizeof(Attributes))
+
+
+# --- new orders ------------------------------------------------------------------------------
+
+cdef inline void _new(State* state) noexcept:
+    cdef const Command* command = &state.command
+    cdef uint32_t account = names.find_account(state, command.account)
+    cdef uint32_t position = names.find_position(state, account, command.instrument)
+    cdef uint8_t reason = check.new_order(state, account, position)
+    if reason:
+        report.rejected(state, reason)
+        return
+    state.last_order_id += 1
+    cdef Order* order = book.open_order(
+        state, state.last_order_id, account or names.add_account(state, command.account), command.cl_ord_id,
+        command.instrument, command.side, command.price, command.quantity, position,
+    )
+    order.description, order.entry_time = report.description_of(state), state.time
+    cdef uint8_t lasting = check.time_in_force(command), remainder = IOC_REMAINDER if lasting == IOC else 0
+    if state.attributes.type or lasting not in (GTC, IOC):
+        _give_terms(state, order)
+    # The order is acknowledged before it trades, as in FIX, so that every fill refers to a known order.
+    report.changed(state, order, EXEC_NEW, 0, 0)
+    if check.ord_type(command) == MARKET:
+        remainder = MARKET_REMAINDER
+    if order.kind == WAITING:
+        pass
+    elif lasting == FOK or state.attributes.min_quantity:
+        match.aim(state, order, order.price, check.self_trade(command), remainder)
+        if lasting == FOK:
+            fill_check.begin(state, order.leaves, FOK_UNFILLED)
+        else:
+            fill_check.begin(state, state.attributes.min_quantity, MIN_QUANTITY_UNFILLED)
+    else:
+        _enter(state, order, remainder)
+
+
+cdef inline void _give_terms(State* state, Order* order) noexcept:
+    """Give the new order what most orders do not have; a stop order begins to wait."""
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    cdef const Attributes* given = &state.attributes
+    cdef uint8_t lasting = check.time_in_force(&state.command), peg = check.hidden_peg(state, instrument)
+    if order.description.parts & HAS_ATTRIBUTES:
+        book.own_terms(state, order).sent = given[0]
+        terms_of(state, order).display = given.display
+    # There may be no closing auction today, and an order for the close is not for that of another day.
+    if lasting in (DAY, AT_THE_CLOSE, GTD):
+        book.set_ending(state, order, given.expire_time or rules.next_midnight(state.time))
+    if given.oco_leg:
+        book.pair(state, order, check.oco_leg(state))
+    if peg:
+        order.kind, order.self_trade = HIDDEN, check.self_trade(&state.command)
+        book.own_terms(state, order).peg = peg
+        terms_of(state, order).peg_offset = given.peg_offset
+    elif lasting in (AT_THE_OPENING, AT_THE_CLOSE):
+        book.set_auction(state, order, OPENING_ONLY if lasting == AT_THE_OPENING else AUCTION_ONLY)
+    elif given.stop_price:
+        order.self_trade = check.self_trade(&state.command)
+        order.description.flags |= WAITS
+        triggers.wait(state, order, check.stop_price(state, instrument))
+        if given.trail:
+            book.trail(state, order, instrument.last_price, check.trail_distance(given))
+
+
+cdef inline void _enter(State* state, Order* order, uint8_t remainder) noexcept:
+    # A post-only order never takes, and hidden orders give way to it.
+    if state.command.flags & POST_ONLY:
+        book.rest(state, order)
+    else:
+        match.enter(state, order, check.self_trade(&state.command), remainder)
+
+
+# --- commands on open orders -----------------------------------------------------------------
+
+cdef inline void _amend(State* state) noexcept:
+    cdef const Command* command = &state.command
+    # First of all, because other rejections tell about the order.
+    if command.invalid == ACCOUNT_NOT_GRANTED:
+        report.amendment_rejected(state, NULL, ACCOUNT_NOT_GRANTED)
+        return
+    cdef uint32_t slot = names.find_order(state, command.account, command.orig_cl_ord_id)
+    cdef Order* order = order_at(state, slot)
+    # The instrument is optional, because account and id are enough to find the order.
+    if not slot or command.instrument not in (0, order.instrument):
+        report.amendment_rejected(state, NULL, UNKNOWN_ORDER)
+        return
+    cdef uint8_t reason = check.amendment(state, order)
+    if reason:
+        report.amendment_rejected(state, order, reason)
+    elif command.type == REPLACE:
+        _replace(state, order)
+    elif command.type == REDUCE and command.quantity < order.leaves:
+        book.lower(state, order, order.leaves - command.quantity)
+        report.changed(state, order, EXEC_REPLACED, 0, command.orig_cl_ord_id)
+    else:
+        book.cancel(state, order, REDUCED_TO_ZERO if command.type == REDUCE else 0, command.orig_cl_ord_id)
+
+
+cdef inline void _replace(State* state, Order* order) noexcept:
+    cdef const Command* command = &state.command
+    # An order that has traded more than its new quantity ends as filled (FIX, order state changes D11 and D12).
+    cdef int64_t leaves = max(check.leaves_after(command, order), 0)
+    cdef int64_t stop_price = -key_of(order.side, level_of(state, &order.place).key)
+    # One that wants more or has another price queues again, as at CME and Binance.  A stop queues by its stop price.
+    cdef bint keeps_place = 0 < leaves <= order.leaves and (
+        order.kind == WAITING or (command.price == order.price and not command.flags & LOSE_PLACE)
+    )
+    if check.takes_a_name(command):
+        names.rename_order(state, order, command.cl_ord_id)
+    _take_choices(state, order)
+    if keeps_place:
+        book.lower(state, order, leaves)
+    else:
+        book.leave(state, order)
+        reserve.resize(state, order, leaves)
+    if leaves:
+        order.price = command.price
+    report.changed(state, order, EXEC_REPLACED, 0, command.orig_cl_ord_id)
+    if keeps_place:
+        pass
+    elif not leaves:
+        book.close_order(state, order)
+    elif order.kind == WAITING:
+        book.queue_stop(state, order, stop_price)
+    else:
+        _enter(state, order, 0)
+
+
+cdef inline void _take_choices(State* state, Order* order) noexcept:
+    """The choices of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
+    cdef uint8_t given = state.command.flags
+    if order.kind == HIDDEN or (order.kind == WAITING and given & SELF_TRADE_BITS):
+        order.self_trade = check.self_trade(&state.command)
+    if not given & KEEP_PRICE and not order.description.flags & WAITS:
+        order.description.flags = 0
+    elif given & SELF_TRADE_BITS or terms_of(state, order).sent.peg > FLOATING:
+        order.description.flags &= ~SELF_TRADE_BITS
+    order.description.flags |= given & report.CHOICES
+
+
+cdef inline void _cancel_all(State* state) noexcept:
+    cdef const Command* command = &state.command
+    cdef int64_t delay = state.attributes.expire_time
+    cdef uint8_t reason = check.cancel_all(state, names.find_account(state, command.account))
+    if reason:
+        report.rejected(state, reason)
+        return
+    cdef uint32_t account = 0 if state.is_from_operator else names.add_account(state, command.account)
+    if state.attributes.type:
+        book.set_timer(state, account, delay and state.time + delay)
+        report.all_canceled(state, account, 0, 0, 0)
+    else:
+        mass_cancel.begin(state, account, command.instrument, command.side)
+
+
+# --- commands of operators -------------------------------------------------------------------
+# The rule or the limit stands in the place of the side, and its value in that of the price.
+
+cdef inline void _set_rule(State* state) noexcept:
+    cdef uint8_t reason = check.set_rule(state), rule = state.command.side
+    cdef int64_t value = state.command.price
+    if reason:
+        report.rejected(state, reason)
+        return
+    cdef Instrument* instrument = instrument_at(state, state.command.instrument)
+    if rule == PHASE:
+        auction.begin_phase(state, instrument, value)
+        return
+    if rule != PRICE_STEP:
+        rules.set_rule(state, instrument, rule, value)
+        if rule == TOP_ORDER:
+            instrument.rules[TOP_BID] = instrument.rules[TOP_ASK] = 0
+        if rule >= CONTINUOUS_AT:
+            rules.plan(state, instrument)
+    elif not rules.add_step(instrument, state.command.quantity, value):
+        report.rejected(state, INVALID_RULE)
+    # The prices of hidden orders may be others now.
+    if instrument.hidden_orders:
+        book.note_move(state, instrument)
+
+
+cdef inline void _set_limit(State* state) noexcept:
+    cdef const Command* command = &state.command
+    cdef uint8_t reason = check.set_limit(state, names.find_account(state, command.account))
+    if reason:
+        report.rejected(state, reason)
+        return
+    cdef uint32_t slot = names.add_account(state, command.account), position
+    cdef Account* account = names.listed_account(state, slot)
+    if command.instrument:
+        position = names.add_position(state, slot, command.instrument)
+        names.position_limit(position_at(state, position), command.side)[0] = command.price
+        reserve.begin_count(state, position)
+    else:
+        names.account_limit(account, command.side)[0] = command.price
+        # Otherwise its open orders could still trade.
+        if command.side == BLOCKED and command.price:
+            mass_cancel.begin(state, slot, 0, 0)
+
+
+# --- time ------------------------------------------------------------------------------------
+
+cdef inline int64_t next_end(State* state) noexcept:
+    """When the next order ends, or something else comes about by time, or 0."""
+    cdef int64_t first = _earlier(best_level(state, &state.endings).key, best_level(state, &state.timers).key)
+    return _earlier(first, rules.first_due(state).rules[DUE])
+
+
+cdef inline int64_t _earlier(int64_t time, int64_t other) noexcept:
+    return min(time, other) if time and other else time or other
+
+
+cdef inline void _expire_next(State* state) noexcept:
+    cdef const Level* ending = best_level(state, &state.endings)
+    cdef const Level* timer = best_level(state, &state.timers)
+    cdef Instrument* instrument = rules.first_due(state)
+    cdef uint32_t account = entry_at(state, timer.first).subject
+    if 0 < ending.key <= state.time:
+        book.expire(state, order_at(state, entry_at(state, ending.first).subject), 0)
+    elif 0 < timer.key <= state.time:
+        book.set_timer(state, account, 0)
+        mass_cancel.begin(state, account, 0, 0)
+    # Last of all: an order whose time has passed must not trade in an auction that begins now.
+    elif 0 < instrument.rules[DUE] <= state.time:
+        auction.begin_phase(state, instrument, rules.due_phase(instrument, state.time))
+    else:
+        state.tasks &= ~EXPIRING

@@ -1,3 +1,0 @@
-from matchengine.exchange.kernel.matching import Matching
-
-def run(books: Matching) -> None: ...

@@ -1,0 +1,107 @@
+# Whether the taker would get a quantity at once, as FOK and a minimum quantity ask.  It trades then, or ends.
+#
+# The check adds up whole levels: those of the hidden orders, then those of the book.  Only if these have enough, and
+# the taker must not trade with its owner's orders, it looks again, at single orders.
+
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+
+from matchengine.exchange.kernel cimport book, names, pegs
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.ladder cimport Level, level_at
+from matchengine.exchange.kernel.state cimport *
+
+
+cdef inline void begin(State* state, int64_t wanted, uint8_t reason) noexcept:
+    """``reason`` is that for which the taker ends if it would get less."""
+    state.fill_check.wanted, state.fill_check.reason = wanted, reason
+    state.tasks |= CHECKING_FILL
+    _start(state, False)
+
+
+cdef inline void go_on(State* state) noexcept:
+    cdef FillCheck* check = &state.fill_check
+    cdef bint is_enough = check.displayed + check.hidden >= <uint64_t> check.wanted
+    # What hidden orders have is not sure before all orders of the owner have been ruled out.
+    if check.displayed >= <uint64_t> check.wanted or (is_enough and not check.is_wary):
+        _end(state, True)
+    elif check.order:
+        _look_at_order(state)
+    elif check.level and _is_within_reach(state):
+        _look_at_level(state)
+    elif check.group:
+        _open(state, group_at(state, check.group).next)
+    else:
+        _end(state, is_enough)
+
+
+cdef inline void _start(State* state, bint is_wary) noexcept:
+    cdef const Order* taker = order_at(state, state.taker.order)
+    cdef FillCheck* check = &state.fill_check
+    check.is_wary, check.order = is_wary, 0
+    check.displayed = check.hidden = 0
+    _open(state, instrument_at(state, taker.instrument).groups[opposite(taker.side)])
+    if state.taker.is_barred:
+        check.group = check.level = 0
+
+
+cdef inline void _open(State* state, uint32_t group) noexcept:
+    """Go to a group of hidden orders or, behind the last one, to the book."""
+    cdef const Order* taker = order_at(state, state.taker.order)
+    state.fill_check.group = group
+    if group:
+        state.fill_check.level = group_at(state, group).orders.best
+    else:
+        state.fill_check.level = instrument_at(state, taker.instrument).book[opposite(taker.side)].best
+
+
+cdef inline bint _is_within_reach(const State* state) noexcept:
+    cdef const Order* taker = order_at(state, state.taker.order)
+    cdef const Level* level = level_at(&state.pools.ladders, state.fill_check.level)
+    cdef const Group* group = group_at(state, state.fill_check.group)
+    cdef int64_t key = level.key
+    if state.fill_check.group:
+        key = pegs.key_now(instrument_at(state, taker.instrument), &state.taker.market, opposite(taker.side), group, level)
+    return key and key + state.taker.reach <= 0
+
+
+cdef inline void _look_at_level(State* state) noexcept:
+    cdef FillCheck* check = &state.fill_check
+    cdef const Level* level = level_at(&state.pools.ladders, check.level)
+    check.level = level.worse
+    if check.is_wary:
+        check.order = level.first
+    else:
+        (&check.hidden if check.group else &check.displayed)[0] += level.leaves
+
+
+cdef inline void _look_at_order(State* state) noexcept:
+    cdef FillCheck* check = &state.fill_check
+    cdef const Order* maker = order_at(state, check.order)
+    cdef const Level* level = level_of(state, &maker.place)
+    cdef bint passes_own = state.taker.self_trade == CANCEL_OLDEST
+    check.order = maker.place.behind
+    if names.is_one_owner(state, order_at(state, state.taker.order), maker):
+        if not passes_own:
+            _end(state, False)  # the taker would lose quantity there
+    elif check.group:
+        check.hidden += maker.leaves
+    elif passes_own:
+        check.displayed += maker.leaves
+    else:
+        check.displayed += maker.shown
+        # The next parts of icebergs queue behind all orders of their price.
+        if not check.order:
+            check.displayed += level.leaves - level.shown
+
+
+cdef inline void _end(State* state, bint is_enough) noexcept:
+    cdef Order* taker = order_at(state, state.taker.order)
+    cdef const Account* account = account_at(state, taker.account)
+    if is_enough and not state.fill_check.is_wary and state.taker.self_trade and (account.open_orders > 1 or account.group):
+        _start(state, True)
+        return
+    state.tasks &= ~CHECKING_FILL
+    if is_enough:
+        state.tasks |= MATCHING
+    else:
+        book.cancel(state, taker, state.fill_check.reason, 0)

@@ -1,0 +1,232 @@
+# Writes the records of a snapshot, from a copy of the pools.
+#
+# Each part of a snapshot is a list.  Its Writer adds the records for one slot, and returns the next slot, or 0.
+
+from cpython.mem cimport PyMem_Free
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdlib cimport qsort
+from libc.string cimport memcpy
+
+from matchengine.exchange.kernel cimport book, names
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.ladder cimport next_member
+from matchengine.exchange.kernel.pool cimport copy_pool, resized
+from matchengine.exchange.kernel.records cimport *
+from matchengine.exchange.kernel.state cimport *
+
+# ``out[0]`` takes records, and ``out[1]`` the terms of orders, which come behind all records of a block.
+ctypedef uint32_t (*Writer)(const State* state, uint32_t slot, Output* out) noexcept
+
+cdef struct Numbered:
+    uint64_t order_id
+    uint32_t slot
+
+
+cdef inline int copy_state(State* copy, const State* state) except -1:
+    """Copy what snapshots have into memory that is all zeros."""
+    cdef size_t number
+    for number in range(pool_count()):
+        copy_pool(pool_at(copy, number), pool_at(state, number))
+    copy.level, copy.last_turn, copy.endings, copy.timers = state.level, state.last_turn, state.endings, state.timers
+    copy.first_listed, copy.listed_accounts, copy.oldest_text = state.first_listed, state.listed_accounts, state.oldest_text
+    return 0
+
+
+# --- instruments -----------------------------------------------------------------------------
+
+cdef inline uint32_t next_instrument(const State* state, uint32_t number) noexcept:
+    return number + 1 if number < state.pools.instruments.count else 0
+
+
+cdef inline uint32_t statistics(const State* state, uint32_t number, Output* out) noexcept:
+    cdef const Statistics* today = &instrument_at(state, number).statistics
+    if today.open and today.day == state.time // A_DAY:
+        (<SavedStatistics*> extend(out, sizeof(SavedStatistics)))[0] = SavedStatistics(
+            number, today.open, today.high, today.low, today.volume
+        )
+    return next_instrument(state, number)
+
+
+cdef inline uint32_t sequences(const State* state, uint32_t number, Output* out) noexcept:
+    cdef const Instrument* instrument = instrument_at(state, number)
+    (<SavedBook*> extend(out, sizeof(SavedBook)))[0] = SavedBook(instrument.sequence, instrument.last_price)
+    return next_instrument(state, number)
+
+
+cdef inline uint32_t rules(const State* state, uint32_t number, Output* out) noexcept:
+    cdef int rule
+    for rule in range(RULES):
+        _setting(out, number, rule, instrument_at(state, number).rules[rule])
+    return next_instrument(state, number)
+
+
+cdef inline uint32_t steps(const State* state, uint32_t number, Output* out) noexcept:
+    cdef Instrument* instrument = instrument_at(state, number)
+    cdef PriceStep step
+    for step in instrument.steps[:instrument.step_count]:
+        (<SavedStep*> extend(out, sizeof(SavedStep)))[0] = SavedStep(number, step.start, step.step)
+    return next_instrument(state, number)
+
+
+cdef inline void _setting(Output* out, uint32_t owner, int name, int64_t value) noexcept:
+    if value:
+        (<SavedSetting*> extend(out, sizeof(SavedSetting)))[0] = SavedSetting(owner, name, value)
+
+
+# --- accounts --------------------------------------------------------------------------------
+
+cdef inline uint32_t accounts(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Account* account = account_at(state, slot)
+    (<SavedAccount*> extend(out, sizeof(SavedAccount)))[0] = SavedAccount(account.number, account.sequence)
+    return account.next_listed
+
+
+cdef inline uint32_t timers(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef uint32_t number = account_at(state, entry_at(state, slot).subject).number
+    (<SavedAccount*> extend(out, sizeof(SavedAccount)))[0] = SavedAccount(number, book.key_of_entry(state, slot))
+    return _next_entry(state, slot)
+
+
+cdef inline uint32_t limits(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef Account* account = account_at(state, slot)
+    cdef int limit
+    for limit in range(BLOCKED, MAX_ORDER_QUANTITY):
+        _setting(out, account.number, limit, names.limit_value(account, limit))
+    return account.next_listed
+
+
+cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Position* position = position_at(state, slot)
+    (<SavedPosition*> extend(out, sizeof(SavedPosition)))[0] = SavedPosition(
+        account_at(state, position.account).number, position.instrument,
+        position.max_order_quantity, position.max_order_notional, position.max_position,
+        position.bought, position.bought_notional, position.sold, position.sold_notional, position.fees,
+    )
+    return slot + 1 if slot < state.pools.positions.count else 0
+
+
+cdef inline uint32_t texts(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Text* text = text_at(state, slot)
+    (<TextHeader*> extend(out, sizeof(TextHeader)))[0] = TextHeader(text.account, text.size)
+    memcpy(extend(out, text.size), text.characters, text.size)
+    return text.newer
+
+
+# --- orders ----------------------------------------------------------------------------------
+
+cdef inline uint32_t first_of(const State* state, uint32_t number, uint8_t kind) noexcept:
+    """The first order of a kind in an instrument."""
+    cdef uint8_t side = book.first_side(kind)
+    cdef const Instrument* instrument = instrument_at(state, number)
+    return book.first_order(state, instrument, kind, side) or book.first_order(state, instrument, kind, opposite(side))
+
+
+cdef inline uint32_t orders(const State* state, uint32_t slot, Output* out) noexcept:
+    """Those of one book, or its waiting stops."""
+    cdef const Order* order = order_at(state, slot)
+    cdef const Terms* terms = terms_of(state, order)
+    cdef int64_t key = level_of(state, &order.place).key, cum = order.cum
+    cdef SavedTerms more = SavedTerms(
+        terms.display, order.leaves - order.shown, 0, order.auction, order_at(state, terms.oco_leg).order_id
+    )
+    if order.kind == WAITING:
+        more.limit, more.choice = order.price, order.self_trade
+        # A stop that has been reached queues at another price than its own.
+        more.hidden = terms.stop_price if key != -key_of(order.side, terms.stop_price) else 0
+    if more.display or more.hidden or more.limit or more.choice or more.oco_leg:
+        (<SavedTerms*> extend(&out[1], sizeof(SavedTerms)))[0] = more
+        cum = -1 - cum
+    (<SavedOrder*> extend(out, sizeof(SavedOrder)))[0] = SavedOrder(
+        order.order_id, order.cl_ord_id, account_at(state, order.account).number, key, order.shown, cum
+    )
+    return _next_of(state, order)
+
+
+cdef inline uint32_t first_hidden(const State* state, uint32_t after) noexcept:
+    """The first hidden order in the instruments behind one."""
+    cdef uint32_t number
+    for number in range(after + 1, state.pools.instruments.used):
+        if instrument_at(state, number).hidden_orders:
+            return first_of(state, number, HIDDEN)
+    return 0
+
+
+cdef inline uint32_t hidden_orders(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Order* order = order_at(state, slot)
+    cdef const Terms* terms = terms_of(state, order)
+    (<SavedHiddenOrder*> extend(out, sizeof(SavedHiddenOrder)))[0] = SavedHiddenOrder(
+        order.order_id, order.cl_ord_id, account_at(state, order.account).number, order.instrument, order.price,
+        terms.display, order.leaves, order.cum, terms.turn, terms.peg, terms.peg_offset, order.side, order.self_trade,
+    )
+    return _next_of(state, order) or first_hidden(state, order.instrument)
+
+
+cdef inline uint32_t endings(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef uint64_t order_id = order_at(state, entry_at(state, slot).subject).order_id
+    (<SavedEnding*> extend(out, sizeof(SavedEnding)))[0] = SavedEnding(order_id, book.key_of_entry(state, slot))
+    return _next_entry(state, slot)
+
+
+cdef inline uint32_t first_trail(const State* state, uint32_t number, uint8_t side) noexcept:
+    """The first trailing stop of an instrument from a side on."""
+    cdef uint32_t slot = best_level(state, &instrument_at(state, number).marks[side]).first
+    return slot if slot or side == SELL else first_trail(state, number, SELL)
+
+
+cdef inline uint32_t trails(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Order* order = order_at(state, entry_at(state, slot).subject)
+    (<SavedTrail*> extend(out, sizeof(SavedTrail)))[0] = SavedTrail(
+        order.order_id, key_of(order.side, book.key_of_entry(state, slot)), terms_of(state, order).distance
+    )
+    return _next_entry(state, slot) or (first_trail(state, order.instrument, SELL) if order.side == BUY else 0)
+
+
+cdef inline uint32_t _next_of(const State* state, const Order* order) noexcept:
+    cdef uint32_t slot = book.next_order(state, order)
+    if slot or order.side != book.first_side(order.kind):
+        return slot
+    return book.first_order(state, instrument_at(state, order.instrument), order.kind, opposite(order.side))
+
+
+cdef inline uint32_t _next_entry(const State* state, uint32_t slot) noexcept:
+    return next_member(&state.pools.ladders, &entry_at(state, slot).place)
+
+
+# --- what full reports say about open orders -------------------------------------------------
+
+cdef inline int64_t sort_by_id(State* copy) except -1:
+    """Link all orders by their ids through ``newer``; returns the first.  Other threads run meanwhile."""
+    cdef size_t count = 0
+    cdef Numbered* numbered = <Numbered*> resized(NULL, (copy.pools.orders.count + 1) * sizeof(Numbered))
+    cdef uint32_t account, slot
+    for account in range(1, copy.pools.accounts.used):
+        slot = account_at(copy, account).newest_order
+        while slot:
+            numbered[count] = Numbered(order_at(copy, slot).order_id, slot)
+            count, slot = count + 1, order_at(copy, slot).older
+            let_others_run(count)
+    with nogil:
+        qsort(numbered, count, sizeof(Numbered), _by_id)
+    slot = 0
+    while count:
+        count -= 1
+        order_at(copy, numbered[count].slot).newer, slot = slot, numbered[count].slot
+        let_others_run(count)
+    PyMem_Free(numbered)
+    return slot
+
+
+cdef inline uint32_t recorded(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Order* order = order_at(state, slot)
+    (<RecordedOrder*> extend(out, sizeof(RecordedOrder)))[0] = RecordedOrder(
+        order.order_id, order.leaves + order.cum, order.entry_time, order.update_time, order.description
+    )
+    if order.description.parts & HAS_NOTIONAL:
+        (<Notional*> extend(out, sizeof(Notional))).value = order.notional
+    if order.description.parts & HAS_ATTRIBUTES:
+        (<Attributes*> extend(out, sizeof(Attributes)))[0] = terms_of(state, order).sent
+    return order.newer
+
+
+cdef inline int _by_id(const void* one, const void* other) noexcept nogil:
+    return 1 if (<const Numbered*> one).order_id > (<const Numbered*> other).order_id else -1

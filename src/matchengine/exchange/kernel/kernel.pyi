@@ -1,0 +1,3 @@
+from matchengine.exchange.books import Books
+
+Kernel: type[Books]

@@ -1,0 +1,239 @@
+# Takes in the orders of a snapshot, each of them checked.  The functions raise ValueError for what cannot be.
+
+from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
+from libc.string cimport memset
+
+from matchengine.exchange.kernel cimport book, names, pegs, report, rules, triggers
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.records cimport *
+from matchengine.exchange.kernel.state cimport *
+
+# What the next record of a list is compared with.  Equal states have equal bytes, so records can stand in one order only.
+cdef struct Previous:
+    uint64_t order_id
+    int64_t key
+
+
+cdef inline int refuse(uint64_t order_id, str fault) except -1:
+    raise ValueError("snapshot: order %d %s" % (order_id, fault))
+
+
+cdef inline Order* queued_order(
+    State* state, uint32_t number, bint is_stop, const SavedOrder* saved, const SavedTerms* terms, Previous* previous
+) except NULL:
+    """Take in an order of a book, or a waiting stop.  ``terms`` is NULL if it has none; its OCO leg comes later."""
+    cdef int64_t key = saved.key, price = key if key > 0 else -key
+    cdef uint8_t side = BUY if (key < 0) != is_stop else SELL
+    cdef SavedTerms given = terms[0] if terms else SavedTerms(0, 0, 0, 0, 0)
+    cdef int64_t cum = -1 - saved.cum if terms else saved.cum, hidden = 0 if is_stop else given.hidden
+    if key in (0, INT64_MIN) or key < previous.key:
+        refuse(saved.order_id, "is out of price order")
+    previous.key = key
+    # Terms without any content would be a second form of a plain order, with another hash.
+    if terms and not (_can_be_terms(terms, is_stop, saved.shown) and (given.display or given.hidden or given.limit or given.choice or given.oco_leg)):
+        refuse(saved.order_id, "has impossible terms")
+    if saved.shown <= 0 or hidden > INT64_MAX - saved.shown:
+        refuse(saved.order_id, "has an impossible quantity")
+    cdef Order* order = _open(
+        state, saved.order_id, saved.account, saved.cl_ord_id, number, side, given.limit if is_stop else price,
+        saved.shown + hidden, cum,
+    )
+    if given.display:
+        book.own_terms(state, order).display = given.display
+    if is_stop:
+        if given.hidden and (price != triggers.any_price(side) or given.hidden == price):
+            refuse(saved.order_id, "cannot have been reached")
+        order.self_trade, book.own_terms(state, order).stop_price = given.choice, given.hidden or price
+        book.queue_stop(state, order, price)
+        return order
+    # While orders are collected, they may cross.
+    if rules.is_continuous(instrument_at(state, number)) and level_met(state, instrument_at(state, number), side, key):
+        refuse(saved.order_id, "crosses the book")
+    if given.choice:
+        book.set_auction(state, order, given.choice)
+    order.shown = saved.shown
+    book.queue_displayed(state, order)
+    return order
+
+
+cdef inline int pair_legs(State* state, dict legs) except -1:
+    """``legs`` has the id that each order names."""
+    cdef Order* order
+    cdef Order* leg
+    for order_id, leg_id in legs.items():
+        make_room(state)
+        order = order_at(state, names.find_order_id(state, order_id))
+        leg = order_at(state, names.find_order_id(state, leg_id))
+        if legs.get(leg_id) != order_id or order.kind == leg.kind:
+            refuse(order_id, "has an impossible OCO leg")
+        book.pair(state, order, leg)
+    return 0
+
+
+cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except -1:
+    cdef bint is_for_close = saved.peg == FOR_CLOSE and not saved.peg_offset and saved.display >= 0 and saved.limit
+    if not 0 < saved.instrument < state.pools.instruments.used or not BUY <= saved.side <= SELL or saved.limit < 0:
+        refuse(saved.order_id, "has an impossible instrument, side or limit")
+    if saved.self_trade > DECREMENT or not (is_for_close or (not saved.display and pegs.can_float(saved.peg, saved.peg_offset))):
+        refuse(saved.order_id, "cannot be hidden with its terms")
+    cdef Order* order = _open(
+        state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit, saved.leaves, saved.cum
+    )
+    cdef Terms* terms = book.own_terms(state, order)
+    order.kind, order.self_trade = HIDDEN, saved.self_trade
+    terms.peg, terms.peg_offset, terms.display, terms.turn = saved.peg, saved.peg_offset, saved.display, saved.turn
+    book.queue_hidden(state, order)
+    # A replica with another order of turns would trade otherwise than the rest.
+    if not terms_of(state, order_at(state, order.place.before)).turn < saved.turn <= state.last_turn:
+        refuse(saved.order_id, "is out of turn")
+    return 0
+
+
+cdef inline int ending(State* state, const SavedEnding* saved, Previous* previous) except -1:
+    make_room(state)
+    cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
+    if not order.order_id or order.ending or saved.time <= 0 or saved.time < previous.key:
+        refuse(saved.order_id, "cannot end at its time")
+    if saved.time == previous.key and saved.order_id < previous.order_id:
+        refuse(saved.order_id, "ends out of turn")
+    previous[0] = Previous(saved.order_id, saved.time)
+    book.set_ending(state, order, saved.time)
+    return 0
+
+
+cdef inline int trail(State* state, const SavedTrail* saved) except -1:
+    make_room(state)
+    cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
+    cdef const Terms* terms = terms_of(state, order)
+    if order.kind != WAITING or terms.trail or saved.mark <= 0 or not saved.distance or saved.distance <= -pegs.WHOLE:
+        refuse(saved.order_id, "cannot trail")
+    if pegs.trailed(order.side, saved.mark, saved.distance) != terms.stop_price:
+        refuse(saved.order_id, "has another stop price than its mark and its distance say")
+    book.trail(state, order, saved.mark, saved.distance)
+    return 0
+
+
+cdef inline Order* _open(
+    State* state, uint64_t order_id, uint32_t number, uint64_t cl_ord_id, uint32_t instrument, uint8_t side,
+    int64_t price, int64_t leaves, int64_t cum,
+) except NULL:
+    if not 0 < order_id <= state.last_order_id or not cl_ord_id:
+        refuse(order_id, "has an id or a cl_ord_id that is out of bounds")
+    if leaves <= 0 or not 0 <= cum <= INT64_MAX - leaves:
+        refuse(order_id, "has an impossible quantity")
+    if names.find_order(state, number, cl_ord_id) or names.find_order_id(state, order_id):
+        refuse(order_id, "appears twice, or its cl_ord_id does")
+    make_room(state)
+    cdef uint32_t account = names.add_account(state, number)
+    cdef Order* order = book.open_order(
+        state, order_id, account, cl_ord_id, instrument, side, price, leaves, names.find_position(state, account, instrument)
+    )
+    order.cum = cum
+    return order
+
+
+cdef inline bint _can_be_terms(const SavedTerms* terms, bint is_stop, int64_t shown) noexcept:
+    if terms.display < 0 or terms.hidden < 0 or terms.limit < 0:
+        return False
+    if is_stop:
+        return 0 <= terms.choice <= DECREMENT
+    if terms.limit or terms.choice not in (0, AUCTION_ONLY, OPENING_ONLY):
+        return False
+    return shown <= terms.display or not (terms.display or terms.hidden)
+
+
+# --- what full reports say about open orders -------------------------------------------------
+
+cdef inline Py_ssize_t recorded(State* state, const char* start, size_t left, Previous* previous) except -1:
+    """Take in the record at ``start``; returns its size."""
+    cdef const RecordedOrder* saved = <const RecordedOrder*> start
+    if left < sizeof(RecordedOrder) or left < _size_of(saved.description):
+        refuse(previous.order_id, "is followed by a part of a recorded order")
+    make_room(state)
+    cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
+    if not order.order_id or saved.order_id <= previous.order_id or saved.quantity != order.leaves + order.cum:
+        refuse(saved.order_id, "is recorded, but not open with that quantity, or out of turn")
+    previous.order_id = saved.order_id
+    order.entry_time, order.update_time, order.description = saved.entry_time, saved.update_time, saved.description
+    if saved.description.parts & HAS_NOTIONAL:
+        order.notional = (<const Notional*> (saved + 1)).value
+    if saved.description.parts & HAS_ATTRIBUTES:
+        book.own_terms(state, order).sent = (<const Attributes*> (start + _size_of(saved.description)))[-1]
+    if not _can_be_recorded(order, &terms_of(state, order).sent):
+        refuse(saved.order_id, "cannot have been recorded so")
+    return _size_of(saved.description)
+
+
+cdef inline size_t _size_of(Description description) noexcept:
+    return (
+        sizeof(RecordedOrder) + (sizeof(Notional) if description.parts & HAS_NOTIONAL else 0)
+        + (sizeof(Attributes) if description.parts & HAS_ATTRIBUTES else 0)
+    )
+
+
+cdef inline bint _can_be_recorded(const Order* order, const Attributes* sent) noexcept:
+    cdef Description how = order.description
+    if order.entry_time < 0 or order.update_time < 0 or not MARKET <= how.ord_type <= STOP_LIMIT:
+        return False
+    if how.time_in_force > AT_THE_CLOSE or how.flags & ~(report.CHOICES | WAITS):
+        return False
+    if how.parts & ~(HAS_NOTIONAL | HAS_ATTRIBUTES | LACKS_FILLS):
+        return False
+    # No order trades more than 2^63 lots at 2^63 ticks.
+    if how.parts & HAS_NOTIONAL and (how.parts & LACKS_FILLS or not order.notional or order.notional >> 126):
+        return False
+    return not how.parts & HAS_ATTRIBUTES or (sent.type == TERMS and not sent.reserved)
+
+
+cdef inline int describe_all(State* state, int64_t time) except -1:
+    """Let full reports say of each open order only what every node knows: how it stands in the books."""
+    cdef uint32_t account, slot
+    cdef size_t count = 0
+    for account in range(1, state.pools.accounts.used):
+        slot = account_at(state, account).newest_order
+        while slot:
+            make_room(state)
+            _describe(state, order_at(state, slot), time)
+            count, slot = count + 1, order_at(state, slot).older
+            let_others_run(count)
+    return 0
+
+
+cdef inline uint8_t time_in_force(const State* state, const Order* order, int64_t time) noexcept:
+    """That of an open order as the books know it: one that ends at the next midnight is for the day."""
+    cdef int64_t end = book.key_of_entry(state, order.ending)
+    if order.auction == OPENING_ONLY:
+        return AT_THE_OPENING
+    # Below machine level 4, an order was for whichever auction came next, and had no end.
+    if order.auction and not end and instrument_at(state, order.instrument).rules[PHASE] != CLOSING_AUCTION:
+        return AT_THE_OPENING
+    if order.auction or (order.kind == HIDDEN and terms_of(state, order).peg == FOR_CLOSE):
+        return AT_THE_CLOSE
+    return GTC if not end else DAY if end % A_DAY == 0 and end - time <= A_DAY else GTD
+
+
+cdef inline void _describe(State* state, Order* order, int64_t time) noexcept:
+    cdef const Terms* terms = terms_of(state, order)
+    cdef const Order* leg = order_at(state, terms.oco_leg)
+    cdef Attributes sent
+    order.entry_time = order.update_time = order.notional = 0
+    order.description = Description(
+        LACKS_FILLS if order.cum else 0, LIMIT, time_in_force(state, order, time), order.self_trade * SELF_TRADE
+    )
+    memset(&sent, 0, sizeof(Attributes))
+    if order.kind == WAITING:
+        order.description.ord_type = STOP_LIMIT if order.price else STOP
+        order.description.flags |= WAITS
+        sent.stop_price = max(terms.distance, -terms.distance) or terms.stop_price
+        sent.trail = TRAIL_TICKS if terms.distance > 0 else TRAIL_PERCENT if terms.distance else 0
+    elif order.kind == HIDDEN and terms.peg != FOR_CLOSE:
+        sent.peg, sent.peg_offset = terms.peg + FLOATING, terms.peg_offset
+    sent.display = terms.display
+    sent.expire_time = book.key_of_entry(state, order.ending) if order.description.time_in_force == GTD else 0
+    # It is the later one of two that has named the other.
+    sent.oco_leg = leg.cl_ord_id if leg.order_id < order.order_id else 0
+    if has_any(&sent):
+        order.description.parts |= HAS_ATTRIBUTES
+        sent.type = TERMS
+    if order.terms or sent.type:
+        book.own_terms(state, order).sent = sent

@@ -1,0 +1,189 @@
+# The rules of an instrument: the prices that orders may have, its bands, and its phases.
+
+from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
+
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.pool cimport row_at, take_row
+from matchengine.exchange.kernel.state cimport *
+
+
+cdef inline void set_rule(State* state, Instrument* instrument, int rule, int64_t value) noexcept:
+    """Set a value, without any effect on orders."""
+    if rule == ANONYMOUS:
+        state.anonymous_instruments += value - instrument.rules[ANONYMOUS]
+    elif rule == DUE and value != instrument.rules[DUE]:
+        state.first_due = -1
+    instrument.rules[rule] = value
+    instrument.has_rules = True
+
+
+cdef inline void delist(State* state, Instrument* instrument) noexcept:
+    """Drop all rules; the phase never changes any more."""
+    cdef int rule
+    for rule in range(RULES):
+        set_rule(state, instrument, rule, DELISTED if rule == PHASE else 0)
+    instrument.step_count = 0
+
+
+# --- prices ----------------------------------------------------------------------------------
+
+cdef inline bint add_step(Instrument* instrument, int64_t start, int64_t step) noexcept:
+    """Let a step hold from a price on; 0 from 0 on removes all.  False, and no change, if that cannot be."""
+    if not step and not start:
+        instrument.step_count = 0
+        return True
+    cdef PriceStep last = instrument.steps[instrument.step_count - 1] if instrument.step_count else PriceStep(-1, 1)
+    # Where a range begins, both steps must allow the price.  Otherwise rounding could lead from one into the other.
+    if instrument.step_count == MAX_RANGES or step <= 0 or start <= last.start or start % step or start % last.step:
+        return False
+    instrument.steps[instrument.step_count] = PriceStep(start, step)
+    instrument.step_count += 1
+    instrument.has_rules = True
+    return True
+
+
+cdef inline int64_t rounded(const Instrument* instrument, uint8_t side, int64_t price) noexcept:
+    """The next price that is on a step, downwards for a buy; 0 if there is none."""
+    if not instrument.step_count and not instrument.rules[PRICE_DIGITS]:
+        return price
+    cdef int64_t step = _step_at(instrument, price), beyond = price % step
+    if not beyond or side == BUY:
+        return price - beyond
+    return price + (step - beyond) if step - beyond <= INT64_MAX - price else 0
+
+
+cdef inline int64_t allowed(const Instrument* instrument, uint8_t side, int64_t price) noexcept:
+    """The next price, no better for the other side, that is on a step and within the limits; 0 if there is none."""
+    cdef int64_t low = instrument.rules[LOW_PRICE], high = instrument.rules[HIGH_PRICE] or INT64_MAX
+    price = rounded(instrument, side, min(price, high) if side == BUY else max(price, low))
+    return price if low <= price <= high else 0
+
+
+cdef inline int64_t banded(const Instrument* instrument, uint8_t side, int64_t key, int64_t last_price) noexcept:
+    """The key up to which both bands let an order with the limit ``key`` trade."""
+    key = within(side, key, instrument.rules[REFERENCE_PRICE], instrument.rules[STATIC_BAND])
+    return within(side, key, last_price, instrument.rules[BAND])
+
+
+cdef inline int64_t within(uint8_t side, int64_t key, int64_t middle, int64_t distance) noexcept:
+    """The same for one distance from a price; it does not hold if either is 0."""
+    if not distance or not middle or (side == BUY and middle > INT64_MAX - distance):
+        return key
+    return max(key, key_of(side, middle) - distance)
+
+
+cdef inline int64_t valuation_price(
+    const State* state, const Instrument* instrument, uint8_t side, int64_t limit, int64_t stop_price, bint is_floating
+) noexcept:
+    """The price at which an order is held to the largest notionals, or 0.
+
+    Hidden orders never count, or a rejection would tell where they are.
+    """
+    if side == BUY and limit:
+        return limit
+    if stop_price:
+        return max(limit, stop_price)
+    if side == BUY and is_floating:
+        return INT64_MAX  # it would follow the book to any price
+    cdef int64_t best = best_price(state, instrument, opposite(side))
+    # While orders are collected, the best bid may be far from any price that trades.
+    if not is_continuous(instrument) or (is_floating and not best):
+        return max(limit, instrument.last_price)
+    return max(limit, best)
+
+
+cdef inline int64_t highest_price(const State* state, const Order* order) noexcept:
+    """The highest price at which an order is within the largest notionals of its instrument and its account."""
+    cdef int64_t most = instrument_at(state, order.instrument).rules[MAX_AMOUNT]
+    cdef int64_t own = position_at(state, order.position).max_order_notional
+    if own and (not most or own < most):
+        most = own
+    return most // order.leaves if most else INT64_MAX
+
+
+cdef inline int64_t _step_at(const Instrument* instrument, int64_t price) noexcept:
+    """A tick table counts before a number of digits."""
+    cdef int64_t step = 1, digits = instrument.rules[PRICE_DIGITS]
+    cdef uint32_t at
+    for at in range(instrument.step_count):
+        if instrument.steps[at].start <= price:
+            step = instrument.steps[at].step
+    while price and not instrument.step_count:
+        price //= 10
+        digits -= 1
+        if digits < 0:
+            step *= 10
+    return step
+
+
+# --- phases ----------------------------------------------------------------------------------
+
+cdef inline bint is_continuous(const Instrument* instrument) noexcept:
+    return instrument.rules[PHASE] == CONTINUOUS
+
+
+cdef inline bint is_shut(const Instrument* instrument) noexcept:
+    """Whether orders can only be canceled or reduced."""
+    return instrument.rules[PHASE] in (CLOSED, HALTED, DELISTED)
+
+
+cdef inline void set_phase(State* state, Instrument* instrument, int64_t phase) noexcept:
+    """Note the new phase, and when it ends if it does so by itself."""
+    if state.is_recorded and phase != instrument.rules[PHASE]:
+        (<Change*> row_at(&state.pools.phases, take_row(&state.pools.phases)))[0] = Change(instrument.number, phase)
+    set_rule(state, instrument, PHASE, phase)
+    # Without a time, the auction lasts until a command ends it.
+    cdef int64_t lasts = instrument.rules[AUCTION_TIME] if phase == VOLATILITY_AUCTION else 0
+    set_rule(state, instrument, AUCTION_END, state.time + lasts if 0 < lasts <= INT64_MAX - state.time else 0)
+    plan(state, instrument)
+
+
+cdef inline void plan(State* state, Instrument* instrument) noexcept:
+    """Note when the phase changes next by itself."""
+    cdef int64_t due = instrument.rules[AUCTION_END], at
+    cdef int rule
+    for rule in range(CONTINUOUS_AT, CLOSED_AT + 1):
+        # If a leader's clock is far ahead, the next day may exceed 64 bits.
+        if instrument.rules[rule] and state.time <= INT64_MAX - 2 * A_DAY:
+            at = _last_time(instrument.rules[rule], state.time) + A_DAY
+            due = min(due, at) if due else at
+    set_rule(state, instrument, DUE, due)
+
+
+cdef inline Instrument* first_due(State* state) noexcept:
+    """The instrument whose phase changes next, of several the one with the lowest number; or row 0."""
+    cdef uint32_t number
+    cdef int64_t due
+    # Phases change a few times a day, and there are at most 4,096 instruments.
+    if state.first_due < 0:
+        state.first_due = 0
+        state.work -= state.pools.instruments.count // 16
+        for number in range(1, state.pools.instruments.used):
+            due = instrument_at(state, number).rules[DUE]
+            if due and (not state.first_due or due < instrument_at(state, state.first_due).rules[DUE]):
+                state.first_due = number
+    return instrument_at(state, state.first_due)
+
+
+cdef inline int64_t due_phase(const Instrument* instrument, int64_t time) noexcept:
+    """The latest phase that should have begun; earlier ones have passed while there was no leader."""
+    if instrument.rules[PHASE] == HALTED:
+        return HALTED  # only a command ends it
+    cdef int64_t phase = CONTINUOUS, at
+    cdef int64_t latest = instrument.rules[AUCTION_END] if instrument.rules[AUCTION_END] <= time else 0
+    cdef int rule
+    for rule in range(CONTINUOUS_AT, CLOSED_AT + 1):
+        at = _last_time(instrument.rules[rule], time)
+        if instrument.rules[rule] and at >= instrument.rules[DUE] and at >= latest:
+            latest, phase = at, rule - CONTINUOUS_AT
+    return phase
+
+
+cdef inline int64_t next_midnight(int64_t time) noexcept:
+    return (time // A_DAY + 1) * A_DAY if time <= INT64_MAX - A_DAY else INT64_MAX
+
+
+cdef inline int64_t _last_time(int64_t of_day, int64_t time) noexcept:
+    """The last time up to ``time`` at which it was so long after midnight."""
+    cdef int64_t since = time % A_DAY - of_day
+    return time - (since if since >= 0 else since + A_DAY)

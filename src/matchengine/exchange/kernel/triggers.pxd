@@ -1,0 +1,125 @@
+# What follows when prices have moved: stop prices trail, stops that are reached take, and hidden orders that meet trade.
+#
+# Stops to buy come first, the lowest stop price and the oldest order first; then those to sell, the highest first.
+
+from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
+
+from matchengine.exchange.kernel cimport book, match, pegs, report, rules
+from matchengine.exchange.kernel.codes cimport *
+from matchengine.exchange.kernel.ladder cimport Level, level_at
+from matchengine.exchange.kernel.pegs cimport Quote
+from matchengine.exchange.kernel.state cimport *
+
+
+cdef inline int64_t any_price(uint8_t side) noexcept:
+    """The stop price that every trade reaches."""
+    return 1 if side == BUY else INT64_MAX
+
+
+cdef inline void go_on(State* state) noexcept:
+    """Do the next thing that is due in the first instrument that has moved, or go to the next one."""
+    cdef Instrument* instrument = instrument_at(state, state.first_moved)
+    # The taker's first trade came before its last one, which stop prices follow before they are compared with it.
+    if _keep_reached(state, instrument, state.taker.first_price):
+        return
+    state.taker.first_price = 0
+    if _follow(state, instrument) or _keep_reached(state, instrument, instrument.last_price):
+        return
+    # While orders are collected, all of these wait.
+    if rules.is_continuous(instrument) and (_trigger(state, instrument) or _match_hidden(state, instrument)):
+        return
+    if state.first_moved == state.last_moved:
+        state.tasks &= ~TRIGGERING
+    state.first_moved += 1
+
+
+cdef inline bint _keep_reached(State* state, Instrument* instrument, int64_t price) noexcept:
+    """Let the next stop that a trade at ``price`` has reached be triggered by any price; whether there was one.
+
+    The price may have gone back when it is the order's turn.
+    """
+    cdef const Level* level
+    cdef Order* order
+    cdef uint8_t side
+    for side in range(BUY, SIDES if price else BUY):
+        level = best_level(state, &instrument.stops[side])
+        if level.key == -key_of(side, any_price(side)):
+            level = level_at(&state.pools.ladders, level.worse)
+        if level.first and level.key + key_of(side, price) <= 0:
+            order = order_at(state, level.first)
+            book.stop_trailing(state, order)
+            book.leave(state, order)
+            book.queue_stop(state, order, any_price(side))
+            return True
+    return False
+
+
+cdef inline bint _follow(State* state, Instrument* instrument) noexcept:
+    """Move the next stop price that the last trade has left behind; whether there was one."""
+    cdef int64_t last = instrument.last_price, distance
+    cdef const Level* level
+    cdef Order* order
+    cdef uint8_t side
+    for side in range(SELL, 0, -1):
+        level = best_level(state, &instrument.marks[side])
+        if level.first and last and level.key < key_of(side, last):
+            order = order_at(state, entry_at(state, level.first).subject)
+            distance = terms_of(state, order).distance
+            book.stop_trailing(state, order)
+            # It queues again: stops with one price are triggered in the order in which they have come to it.
+            book.leave(state, order)
+            wait(state, order, pegs.trailed(side, last, distance))
+            book.trail(state, order, last, distance)
+            return True
+    return False
+
+
+cdef inline void wait(State* state, Order* order, int64_t stop_price) noexcept:
+    book.own_terms(state, order).stop_price = stop_price
+    book.queue_stop(state, order, stop_price)
+
+
+cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
+    """Let the next stop that was reached take; whether there was one."""
+    cdef const Level* level
+    cdef uint8_t side
+    for side in range(BUY, SIDES if instrument.last_price else BUY):
+        level = best_level(state, &instrument.stops[side])
+        if level.first and level.key + key_of(side, instrument.last_price) <= 0:
+            _release(state, instrument, order_at(state, level.first))
+            return True
+    return False
+
+
+cdef inline void _release(State* state, const Instrument* instrument, Order* order) noexcept:
+    cdef uint8_t self_trade = order.self_trade
+    book.stop_trailing(state, order)
+    book.leave(state, order)
+    order.kind, order.self_trade = DISPLAYED, 0
+    terms_of(state, order).stop_price = 0
+    order.description.flags &= ~WAITS
+    report.changed(state, order, EXEC_TRIGGERED, 0, 0)
+    book.cancel_leg(state, order)
+    # It was valued at its stop price when it came, and the book may be far from that now.
+    if rules.valuation_price(state, instrument, order.side, order.price, 0, False) > rules.highest_price(state, order):
+        book.cancel(state, order, AMOUNT_OUT_OF_LIMITS, 0)
+    else:
+        match.enter(state, order, self_trade, 0 if order.price else MARKET_REMAINDER)
+
+
+cdef inline bint _match_hidden(State* state, const Instrument* instrument) noexcept:
+    """Let the later one of two hidden orders take, as if it had come just now; whether two have met."""
+    if not instrument.groups[BUY] or not instrument.groups[SELL]:
+        return False
+    cdef Market market = pegs.market_of(state, instrument)
+    cdef Quote taker = pegs.first_hidden(state, instrument, &market, BUY)
+    cdef Quote maker = pegs.first_hidden(state, instrument, &market, SELL)
+    if taker.order == NULL or maker.order == NULL or taker.key + maker.key > 0:
+        return False
+    if terms_of(state, maker.order).turn > terms_of(state, taker.order).turn:
+        taker, maker = maker, taker
+    # Both prices are within the bands and behind the book, so nothing keeps the two apart.
+    book.leave(state, taker.order)
+    match.aim(state, taker.order, key_of(taker.order.side, taker.key), taker.order.self_trade, 0)
+    state.tasks |= MATCHING
+    return True
