@@ -356,6 +356,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     delist_instrument = _blocking(exchange.ExchangeClient.delist_instrument)
     set_rules = _blocking(exchange.ExchangeClient.set_rules)
     set_limits = _blocking(exchange.ExchangeClient.set_limits)
+    set_many_limits = _blocking(exchange.ExchangeClient.set_many_limits)
     grant = _blocking(exchange.ExchangeClient.grant)
     revoke = _blocking(exchange.ExchangeClient.revoke)
     change_gateway_sessions = _blocking(exchange.ExchangeClient.change_gateway_sessions)

@@ -11,7 +11,16 @@ from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys, whole
+from matchengine.cli.options import (
+    DEFAULT_ADDRESSES,
+    DEFAULT_WEB_KEYS,
+    Addresses,
+    Json,
+    Tls,
+    WebKeys,
+    account_range,
+    whole,
+)
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, LAST_ACCOUNT, AccountRange
@@ -230,13 +239,7 @@ def _ranges(texts: Sequence[str]) -> list[AccountRange]:
 
 
 def _range(text: str) -> AccountRange:
-    if text == "all":
-        return 0, LAST_ACCOUNT
-    parts = text.split("-")
-    if len(parts) > 2 or not all(_is_account(part) for part in parts):
+    found = (0, LAST_ACCOUNT) if text == "all" else account_range(text)
+    if found is None:
         raise ValueError(f"ACCOUNTS: {text[:40]!r} is not an account, a range such as 100-199, or `all`")
-    return int(parts[0]), int(parts[-1])
-
-
-def _is_account(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= 10 and int(text) <= LAST_ACCOUNT
+    return found

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from pathlib import Path
 from typing import Annotated, cast
 
-from cyclopts import App
+from cyclopts import App, Parameter
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.limits_file import check_limits, read_limits
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, account_range, whole
 from matchengine.cli.show import console, to_json
+from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.exchange.layout import MAX_ACCOUNTS
+from matchengine.util.printable import json_line
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import LimitArguments
+from matchengine.venue.client.arguments import LimitArguments, LimitsChange
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.feed_batches import instrument_of
 
 app = App(name="account", help="Limit accounts, and show what they have traded.", result_action="return_value")
 
@@ -23,7 +30,7 @@ _Most = Annotated[int | None, whole(0, 2**63 - 1)]
 
 @app.command(name="set")
 def set_(
-    account: _Number,
+    account: str,
     symbol: str = "",
     /,
     *,
@@ -37,16 +44,16 @@ def set_(
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
-    """Set limits of an account, in all instruments or in one.
+    """Set limits of an account or of a range of accounts, in all instruments or in one.
 
     Example: `matchengine account set 7 --blocked`
 
-    0 or `""` removes a limit.
+    0 removes a count or a group, and `""` one of the last three limits.
 
     Parameters
     ----------
     account
-        Its number.
+        Its number, or a range such as 1-1000.
     symbol
         The instrument, for the last three limits.
     blocked
@@ -66,6 +73,7 @@ def set_(
         positions (`matchengine instrument set ACME --positions`).
 
     """
+    accounts = _accounts(account)
     given = {
         "blocked": blocked,
         "group": group,
@@ -82,16 +90,80 @@ def set_(
 
     async def send() -> None:
         async with ExchangeClient(addresses, tls=tls, name="account") as client:
-            await client.set_limits(account, symbol, **cast("LimitArguments", limits))
-        if limits.get("max_position", "") not in ("", "0"):
+            # Older nodes have only this call.
+            if len(accounts) == 1:
+                await client.set_limits(accounts[0], symbol, **cast("LimitArguments", limits))
+            else:
+                changes = ({"account": each, "symbol": symbol, **limits} for each in accounts)
+                await client.set_many_limits(cast("Iterable[LimitsChange]", changes))
+        if max_position:
             async with ExchangeReader(addresses, tls=tls) as reader:
-                if not (await reader.instrument_status(symbol)).rules.positions:
-                    complain(
-                        f"the limit is set, but {symbol} does not book positions, so only open orders count for it; "
-                        f"matchengine instrument set {symbol} --positions lets trades count from then on"
-                    )
+                await _warn_unless_booked(reader, symbol)
 
     run(send())
+    return Exit.OK
+
+
+def _accounts(text: str) -> range:
+    found = account_range(text)
+    if found is None:
+        raise ValueError(f"ACCOUNT {text[:40]!r} is not a whole number from 0 to {LAST_ACCOUNT}, or a range: 100-199")
+    accounts = range(found[0], found[1] + 1)
+    if not 1 <= len(accounts) <= MAX_ACCOUNTS:
+        raise ValueError(f"ACCOUNT {text} is not a rising range of up to {MAX_ACCOUNTS} accounts")
+    return accounts
+
+
+async def _warn_unless_booked(reader: ExchangeReader, symbol: str) -> None:
+    """Say if a limit of positions misses the trades in an instrument."""
+    if not (await reader.instrument_status(symbol)).rules.positions:
+        complain(
+            f"the limit is set, but {symbol} does not book positions, so only open orders count for it; "
+            f"matchengine instrument set {symbol} --positions lets trades count from then on"
+        )
+
+
+@app.command(name="import")
+def import_(
+    file: Path,
+    /,
+    *,
+    ignore_column: Annotated[tuple[str, ...], Parameter(negative="")] = (),
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Set the limits in a CSV file.
+
+    Example: `matchengine account import limits.csv`
+
+    The columns are `account`, `symbol`, and any options of `account set`, such as `max_position`. An empty cell leaves
+    a limit as it is, and `none` removes it. A file with a mistake sets nothing.
+
+    Parameters
+    ----------
+    file
+        With a header, and a row for each account, or for each account and instrument.
+    ignore_column
+        A column that is no limit, such as the name of a client. Can be repeated.
+
+    """
+    changes = read_limits(file, ignore_column)
+
+    async def send() -> None:
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            listed = (each for each in (await reader.instruments()).instruments if not each.delisted)
+            check_limits(file, changes, {each.symbol: instrument_of(each) for each in listed})
+            async with ExchangeClient(addresses, tls=tls, name="account") as client:
+                await client.set_many_limits(changes.values())
+            for symbol in sorted({each["symbol"] for each in changes.values() if each.get("max_position")}):
+                await _warn_unless_booked(reader, symbol)
+
+    run(send())
+    rows, accounts = len(changes), len({each["account"] for each in changes.values()})
+    print(
+        json_line({"rows": rows, "accounts": accounts}) if json else f"limits set; rows: {rows}, accounts: {accounts}"
+    )
     return Exit.OK
 
 

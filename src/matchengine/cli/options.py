@@ -59,6 +59,13 @@ def whole(low: int | None = None, high: int | None = None, name: str = "") -> Pa
     return Parameter(converter=converter)
 
 
+def account_range(text: str) -> tuple[int, int] | None:
+    """The first and the last account of ``7`` or ``100-199``; None for another text."""
+    parts = text.split("-")
+    is_valid = all(part.isascii() and part.isdigit() and len(part) <= 10 and int(part) < 2**32 for part in parts)
+    return (int(parts[0]), int(parts[-1])) if is_valid and len(parts) <= 2 else None
+
+
 def _order_name(low: int) -> Parameter:
     """A parameter for a client order id: a number from ``low`` on, or a text."""
     rule = f"a number from {low} on, or 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"

@@ -71,6 +71,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetLimitsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetLimitsResponse.FromString,
                 _registered_method=True)
+        self.SetManyLimits = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/SetManyLimits',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.FromString,
+                _registered_method=True)
         self.SetGrants = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/SetGrants',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetGrantsRequest.SerializeToString,
@@ -138,6 +143,13 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetManyLimits(self, request, context):
+        """The same for many accounts and instruments, in one log entry.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetGrants(self, request, context):
         """Grants accounts to a trader, or revokes them; needs feature level x.2. See docs/security.md.
         """
@@ -189,6 +201,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     servicer.SetLimits,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetLimitsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetLimitsResponse.SerializeToString,
+            ),
+            'SetManyLimits': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetManyLimits,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.SerializeToString,
             ),
             'SetGrants': grpc.unary_unary_rpc_method_handler(
                     servicer.SetGrants,
@@ -392,6 +409,33 @@ class OrderEntry:
             '/matchengine.v1.OrderEntry/SetLimits',
             matchengine_dot_v1_dot_exchange__pb2.SetLimitsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.SetLimitsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetManyLimits(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/SetManyLimits',
+            matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.FromString,
             options,
             channel_credentials,
             insecure,

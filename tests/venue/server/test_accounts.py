@@ -6,11 +6,14 @@ import asyncio
 import sys
 from subprocess import PIPE
 
+import grpc
 import pytest
 
 from matchengine.errors import RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from matchengine.venue.server import accounts
+from matchengine.venue.server.order_entry import OrderEntryService
 
 
 async def test_fills_are_booked_with_their_fees(trading, exchange_node):
@@ -105,3 +108,83 @@ async def test_limits_need_their_level(trading):
     async with trading(level=1) as (client, _):
         with pytest.raises(RefusedError, match=r"limits of accounts: this needs feature level 0\.2"):
             await client.set_limits(1, blocked=True)
+
+
+async def test_a_thousand_accounts_get_their_limits_in_as_few_entries_as_hold_them(trading, exchange_node):
+    changes = [{"account": n, "symbol": "ACME", "max_position": f"{n}.0"} for n in range(1, 1001)]
+    changes += [{"account": n, "max_orders": n, "max_rate": 5} for n in range(1, 1001)]
+    async with trading(level=2) as (client, reader):
+        before = exchange_node.engine.index
+        await client.set_many_limits(iter(changes))
+        assert exchange_node.engine.index - before == 3
+        for number in (1, 139, 140, 1000):
+            account = await reader.for_account(number).account_status()
+            assert account.limits == pb.AccountLimits(max_orders=number, max_rate=5)
+            assert account.positions[0].limits.max_position == f"{number}.0"
+
+
+@pytest.mark.parametrize(
+    ("wrong", "kind", "text"),
+    [
+        (
+            {"account": 2, "symbol": "ACME", "max_position": "0.01"},
+            RefusedError,
+            "account 2: max_position: '0.01'.*; 0 ch",
+        ),
+        ({"account": 2, "symbol": "NONE", "max_position": "1"}, RefusedError, "'NONE' is not listed; 0 changes"),
+        ({"account": 2}, RefusedError, "account 2: .* no value"),
+        ({"account": 2, "max_order": 1}, ValueError, "max_order"),
+        ({"account": 2, "symbol": "ACME", "max_position": 1.5}, TypeError, "'max_position': 1.5"),
+        ({"max_orders": 1}, ValueError, "change 1 has no account"),
+    ],
+)
+async def test_a_change_that_is_not_valid_keeps_the_others_from_being_made(trading, wrong, kind, text):
+    async with trading(level=2) as (client, reader):
+        with pytest.raises(kind, match=text):
+            await client.set_many_limits([{"account": 1, "max_orders": 1}, wrong])
+        assert (await reader.account_status()).limits == pb.AccountLimits()
+
+
+async def test_a_refusal_is_found_behind_the_cancellations_of_a_blocked_account(trading, monkeypatch):
+    # No valid request is refused, short of a million accounts.
+    pack = accounts.pack_setting
+    monkeypatch.setattr(accounts, "pack_setting", lambda *each: pack(*each[:3], 9 * each[3], each[4]))
+    async with trading(level=2) as (client, reader):
+        await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1)
+        changes = [
+            {"account": 1, "blocked": True, "max_rate": 9},
+            {"account": 2, "symbol": "ACME", "max_position": "1"},
+        ]
+        with pytest.raises(RefusedError, match="account 2: UNKNOWN_INSTRUMENT; 1 changes were made"):
+            await client.set_many_limits(changes)
+        assert await reader.open_orders() == []
+
+
+async def test_a_leader_without_the_call_is_called_too_old_and_the_session_goes_on(trading, monkeypatch):
+    async def unknown(_service, _request, context):
+        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
+
+    monkeypatch.setattr(OrderEntryService, "SetManyLimits", unknown)
+    async with trading(level=2) as (client, _):
+        with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
+            await client.set_many_limits([{"account": 1, "max_orders": 1}])
+        await client.set_limits(1, max_orders=1)
+
+
+async def test_the_command_sets_a_range_and_imports_a_file(trading, exchange_node, tmp_path):
+    async def command(*words):
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-m", "matchengine.cli.main", "account", *words, "--addresses", exchange_node.served_at),
+            stdout=PIPE,
+        )
+        said, _ = await process.communicate()
+        assert process.returncode == 0
+        return said.decode()
+
+    (file := tmp_path / "limits.csv").write_text("account,symbol,max_rate,max_position\n2,,none,\n2,ACME,,2.5\n")
+    async with trading(level=2) as (_, reader):
+        await command("set", "1-2", "--max-rate", "9")
+        assert await command("import", str(file), "--json") == '{"rows":2,"accounts":1}\n'
+        found = [await reader.for_account(number).account_status() for number in (1, 2, 3)]
+        assert [each.limits.max_rate for each in found] == [9, 0, 0]
+        assert found[1].positions[0].limits.max_position == "2.5"

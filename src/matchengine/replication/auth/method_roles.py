@@ -45,7 +45,8 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     },
     "matchengine.v1.OrderEntry": {
         _TRADER: "Submit Stream",
-        _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetGrants ChangeGatewaySessions",
+        _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
+        "ChangeGatewaySessions",
     },
     "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
     "matchengine.v1.Sessions": {_TRADER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},

@@ -113,11 +113,16 @@ class TableReader:
                     f"{', '.join(names)[:100]}, with commas, semicolons or tabs between them"
                 )
 
-    def rows(self, columns: Mapping[str, CellParser], ignore: Collection[str] = ()) -> Iterator[tuple[Any, ...]]:
+    def rows(
+        self,
+        columns: Mapping[str, CellParser],
+        ignore: Collection[str] = (),
+        judge: Callable[[str, object, object], None] | None = None,
+    ) -> Iterator[tuple[Any, ...]]:
         """The values of each row, in the order of ``columns``.
 
-        With a header, the cells of a column that it lacks are empty, and :func:`leave_out` judges other columns
-        unless they are in ``ignore``.  Without one, ``columns`` are the first cells of a row.
+        With a header, the cells of a column that it lacks are empty, and other columns go to ``judge``, by default
+        :func:`leave_out`, unless they are in ``ignore``.  Without one, ``columns`` are the first cells of a row.
         """
         places, unknown = self._places(columns, ignore) if self._required else ([*range(len(columns))], {})
         width = max(len(self.first), max(places) + 1)
@@ -130,7 +135,7 @@ class TableReader:
                 if len(cells) != width:
                     raise ValueError(f"{len(cells)} cells instead of {width}")
                 for place in [place for place in unknown if cells[place].strip()] if unknown else ():
-                    leave_out(unknown.pop(place), cells[place], self.path)
+                    (judge or leave_out)(unknown.pop(place), cells[place], self.path)
                 cells.append("")  # for the columns that the header lacks
                 yield tuple(map(getitem, parsed, pick(cells)))
         except (ValueError, csv.Error) as error:
@@ -207,15 +212,19 @@ def column_key(name: str) -> str:
     return re.sub(r"[\W_]", "", name).lower()
 
 
+def is_remark(name: str) -> bool:
+    """Whether a column only describes its row."""
+    return bool(_REMARK.fullmatch(column_key(name)))
+
+
 def leave_out(name: str, value: object, table: object) -> None:
     """Judge a column of ``table`` that has a value and is not read: ValueError if it would change an order."""
-    key = column_key(name)
-    if _ATTRIBUTE.search(key):
+    if _ATTRIBUTE.search(column_key(name)):
         raise ValueError(
             f"the column {name} is not supported, and its value {str(value)[:40]!r} might change the order; "
             "remove the column, or name it as one to ignore"
         )
-    if not _REMARK.fullmatch(key):
+    if not is_remark(name):
         warnings.warn(f"{table}: the column {name} is not known, and has no effect on the orders", stacklevel=1)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 import re
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeAlias, TypedDict
+from typing import Any, Final, Required, TypeAlias, TypedDict
 
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -94,6 +94,13 @@ class LimitArguments(TypedDict, total=False):
     max_order_quantity: str
     max_order_amount: str
     max_position: str
+
+
+class LimitsChange(LimitArguments, total=False):
+    """Limits with the account that gets them, and with the instrument if they hold for one."""
+
+    account: Required[int]
+    symbol: str
 
 
 class PageArguments(TypedDict, total=False):

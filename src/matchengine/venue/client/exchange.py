@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias, Unpack
@@ -20,7 +20,14 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
-from matchengine.venue.client.arguments import LimitArguments, OrderTerms, RuleArguments, decimal_text, set_client_id
+from matchengine.venue.client.arguments import (
+    LimitArguments,
+    LimitsChange,
+    OrderTerms,
+    RuleArguments,
+    decimal_text,
+    set_client_id,
+)
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
@@ -388,6 +395,25 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if response.reason:
             raise RefusedError(f"limits of account {account}: {response.reason}")
 
+    async def set_many_limits(self, changes: Iterable[LimitsChange]) -> None:
+        """Make any number of changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}``, in order.
+
+        Each is as in :meth:`set_limits`.  MAX_COMMANDS limits take one round trip.  RefusedError names the first change
+        that is not valid, and says how many were made; to make a change again does no harm.
+        """
+        made = 0
+        # All of them first, so that none is made if one has a wrong name or type.
+        for request in [*_limit_requests(changes)]:
+            try:
+                response = await self._alone("SetManyLimits", request, "any of the limits may be set")
+            except RefusedError as error:
+                raise type(error)(f"{error}; {made} changes were made") from None
+            made += len(request.changes) - len(response.reasons)
+            if response.reasons:
+                first, reason = min(response.reasons.items())
+                account = request.changes[first].account
+                raise RefusedError(f"limits of account {account}: {reason}; {made} changes were made")
+
     async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
         """Let a trader act for more accounts, given as (first, last); RefusedError for what is not valid."""
         await self._set_grants(trader, accounts, revoke=False)
@@ -420,7 +446,14 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
         async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
             request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
-            return await getattr(OrderEntryStub(channel), method)(request, timeout=ATTEMPT_S)
+            try:
+                return await getattr(OrderEntryStub(channel), method)(request, timeout=ATTEMPT_S)
+            except grpc.aio.AioRpcError as error:
+                if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+                    raise
+                # Still an error of gRPC, by which the session judges whether it can use the sequence again.
+                text = f"{method}: the leader's version is too old for this, or it is no exchange; upgrade the nodes"
+                raise grpc.aio.AioRpcError(error.code(), grpc.aio.Metadata(), grpc.aio.Metadata(), text) from error
 
         try:
             async with asyncio.timeout(self.timeout_s):
@@ -433,6 +466,26 @@ def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentR
     return pb.AddInstrumentRequest(
         symbol=symbol, tick_size=decimal_text("tick_size", tick_size), lot_size=decimal_text("lot_size", lot_size)
     )
+
+
+def _limit_requests(changes: Iterable[LimitsChange]) -> Iterator[pb.SetManyLimitsRequest]:
+    """The changes in as few requests as hold them."""
+    request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+    for position, change in enumerate(changes):
+        limits: dict[str, Any] = dict(change)
+        account, symbol = limits.pop("account", None), limits.pop("symbol", "")
+        if account is None:
+            raise ValueError(f"changes: change {position} has no account")
+        if len(limits) > room and request.changes:
+            yield request
+            request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+        try:
+            request.changes.add(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+        except (TypeError, ValueError) as error:
+            raise type(error)(f"changes: {change!r:.200}: {error}") from None
+        room -= len(limits)
+    if request.changes:
+        yield request
 
 
 def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
+from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, pack_setting
 from matchengine.exchange.decimals import format_amount, format_average, format_quantity
 from matchengine.exchange.grants import EVERY_ROUTE_LEVEL, MAX_TRADER_BYTES, TRADER, pack_grants
+from matchengine.exchange.layout import KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.types import CommandType, Limit
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole, Identity
@@ -14,7 +17,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_size
 from matchengine.venue.server.node_exchange import engine_of, level_of
-from matchengine.venue.server.typed_values import AMOUNT, QUANTITY, TypedValues, settings_batch
+from matchengine.venue.server.typed_values import AMOUNT, QUANTITY, TypedValues
 
 if TYPE_CHECKING:
     from matchengine.exchange.grants import Grants
@@ -32,6 +35,28 @@ _LIMITS: Final = TypedValues(
 
 def pack_limits(account: int, instrument: Instrument | None, limits: pb.AccountLimits) -> bytes:
     """The batch that sets all given limits of an account; raises InvalidArgumentError for an invalid value."""
+    return pack_batch(_limit_records(account, instrument, limits), KIND_RULES)
+
+
+def pack_many_limits(find: Callable[[str], Instrument], changes: Sequence[pb.LimitsChange]) -> tuple[bytes, list[int]]:
+    """The batch that makes all changes, and the position of the change that each of its commands is part of."""
+    if not changes:
+        raise InvalidArgumentError("changes: empty")
+    records: list[bytes] = []
+    positions: list[int] = []
+    for position, change in enumerate(changes):
+        instrument = find(change.symbol) if change.symbol else None
+        try:
+            records.append(_limit_records(change.account, instrument, change.limits))
+        except InvalidArgumentError as error:
+            raise InvalidArgumentError(f"account {change.account}: {error}") from None
+        positions += [position] * (len(records[-1]) // COMMAND_BYTES)
+        if len(positions) > MAX_COMMANDS:
+            raise InvalidArgumentError(f"changes: they have more than {MAX_COMMANDS} limits; split them")
+    return pack_batch(b"".join(records), KIND_RULES), positions
+
+
+def _limit_records(account: int, instrument: Instrument | None, limits: pb.AccountLimits) -> bytes:
     values = _LIMITS.parse(limits, instrument)
     for limit, value in values.items():
         if value < 0:
@@ -39,9 +64,7 @@ def pack_limits(account: int, instrument: Instrument | None, limits: pb.AccountL
         if instrument is not None and limit < Limit.MAX_ORDER_QUANTITY:
             raise InvalidArgumentError(f"{_LIMITS.fields[limit]}: this holds for all instruments; leave out the symbol")
     number = 0 if instrument is None else instrument.number
-    return settings_batch(
-        CommandType.SET_LIMIT, number, account, ((limit, value, 0) for limit, value in values.items())
-    )
+    return b"".join(pack_setting(CommandType.SET_LIMIT, *each, number, account) for each in values.items())
 
 
 def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 import grpc
@@ -19,13 +20,14 @@ from matchengine.exchange.codec import (
     COMMAND_BYTES,
     REPORT_BYTES,
     answer_header,
+    unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.types import Listing
+from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import answer
-from matchengine.replication.ingress.session_requests import SessionRequests
+from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
 from matchengine.replication.server.checks import check_numbering, require_level, require_positive
 from matchengine.replication.server.errors import unary
@@ -37,7 +39,7 @@ from matchengine.util.answers import Answer, behind, head, pieces, size_of, whol
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
-from matchengine.venue.server.accounts import pack_limits, pack_request
+from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
 from matchengine.venue.server.batches import OrderRate, check_orders, check_size
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
@@ -47,6 +49,7 @@ from matchengine.venue.server.node_exchange import end_orders, engine_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
 from matchengine.venue.server.translation import REPORTS_AT_ONCE, Translator, brief, require_reports
 from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.backend import Outcome
@@ -71,7 +74,7 @@ _NEWER_RULES: Final[dict[_NewerRule, tuple[str, int]]] = {
 }
 
 _Definition: TypeAlias = pb.AddInstrumentRequest | pb.DelistInstrumentRequest
-_Setting: TypeAlias = pb.SetRulesRequest | pb.SetLimitsRequest | pb.SetGrantsRequest | pb.ChangeGatewaySessionsRequest
+_Setting: TypeAlias = pb.SetRulesRequest | pb.SetLimitsRequest | pb.SetGrantsRequest
 
 
 class _Batches:
@@ -277,6 +280,22 @@ class OrderEntryService(OrderEntryServicer):
         return pb.SetLimitsResponse(sequence=request.sequence, status=status, reason=reason)
 
     @unary
+    async def SetManyLimits(self, request: pb.SetManyLimitsRequest) -> pb.SetManyLimitsResponse:
+        """Set limits of many accounts."""
+        await self._prepare(request, "limits of accounts")
+        engine = engine_of(self._node)
+        packed, positions = pack_many_limits(partial(find_instrument, engine), request.changes)
+        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
+        response = pb.SetManyLimitsResponse(sequence=request.sequence, status=wire_status(reply.status))
+        if reply.status is SESSION_OK:
+            require_reports(request.sequence, reply.payload)
+            # Between the refusals are the cancellations of blocked accounts, which may be very many.
+            for report in unpack_reports((await brief(reply.payload))[ANSWER_HEADER_BYTES:]):
+                if report.exec_type == ExecType.REJECTED and report.command < len(positions):
+                    response.reasons[positions[report.command]] = reason_name(report.reason)
+        return response
+
+    @unary
     async def SetGrants(self, request: pb.SetGrantsRequest) -> pb.SetGrantsResponse:
         """Grant accounts to a trader, or revoke them."""
         await self._prepare(request, "grants of accounts")
@@ -294,7 +313,7 @@ class OrderEntryService(OrderEntryServicer):
             response.sessions.extend(answered_sessions(request, whole(reply.payload)))
         return response
 
-    async def _prepare(self, request: _Setting | _Definition, what: str, *, machine: int = 2) -> None:
+    async def _prepare(self, request: NumberedRequest, what: str, *, machine: int = 2) -> None:
         """Check what all settings have in common, and wait until this leader knows all instruments."""
         check_numbering(request.session_id, request.sequence, request.acknowledged)
         await require_level(self._node, what, machine=machine)
