@@ -14,19 +14,20 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, gateways, go_nodes, journal, recovery, single_orders
-from benchmarks.cluster import ROOT, Plan
-from benchmarks.flow import generated_flow, recorded_flow
+from benchmarks import batches, engines, gateways, go_nodes, journal, recovery, single_orders
+from benchmarks.cluster import Plan
+from benchmarks.flow import ROOT, full_flow, generated_flow
 from benchmarks.pages import Samples, headlines, rewrite, table
+from benchmarks.releases import earlier_release
 from matchengine.cli.loop import run
 
-#: Each is an asynchronous generator of (row, {column: figure}), and has a table of its name in the page.
+#: Each is an asynchronous generator of (row, {column: figure} or a reason), and has a table of its name in the page.
 PARTS = {
     "batches": batches.cluster,
     "subscribers": batches.subscribers,
     "drop_copy": batches.drop_copy,
     "journal": journal.large_journal,
-    "engine": batches.engine,
+    "engine": engines.speed,
     "single": single_orders.clients,
     "fix": gateways.fix,
     "web": gateways.web,
@@ -78,14 +79,21 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS))
     parser.add_argument("--rounds", type=int, default=3, choices=range(1, 10), help="fewer if time runs out")
     parser.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
+    parser.add_argument(
+        "--beside", metavar="RELEASE", help="a commit, or a directory with a built .venv, to compare batches and engine"
+    )
     options = parser.parse_args(arguments)
     if unknown := [part for part in options.parts if part not in PARTS]:
         parser.error(f"PART: {unknown[0]!r} is not one of {', '.join(PARTS)}")
+    try:
+        beside = earlier_release(options.beside) if options.beside else None
+    except ValueError as error:
+        parser.error(f"--beside: {error}")
     if options.quick:
-        plan = Plan(generated_flow(10_000), seconds=0.2, kills=1, resting_orders=10_000, kept_reports=200_000)
+        plan = Plan(generated_flow(10_000), beside, seconds=0.2, kills=1, resting_orders=10_000, kept_reports=200_000)
     else:
         data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
-        plan = Plan(recorded_flow(data) or generated_flow(1_000_000))
+        plan = Plan(full_flow(data), beside)
     measuring = measure(plan, options.parts or [*PARTS], 1 if options.quick else options.rounds)
     samples, rounds = run(asyncio.wait_for(measuring, LIMIT_S))
     blocks = {"conditions": conditions(plan, rounds)} | {part: table(rows) for part, rows in samples.items()}

@@ -1,4 +1,4 @@
-"""Throughput in batches: of three nodes, of three nodes with subscribers, and of the matching engine alone."""
+"""Throughput in batches: of three nodes, alone and with subscribers."""
 
 from __future__ import annotations
 
@@ -13,63 +13,55 @@ from itertools import cycle, islice
 from subprocess import PIPE, Popen
 from unittest.mock import patch
 
-from benchmarks.cluster import ROOT, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
-from benchmarks.flow import (
-    ACCOUNTS,
-    BATCH,
-    MAKER_FEE,
-    MAX_SIZE,
-    SYMBOL,
-    TAKER_FEE,
-    engine_after,
-    venue_settings,
-)
+from benchmarks import flow
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
+from benchmarks.flow import BATCH, ONE_ACCOUNT, ROOT, VENUE, engine_after
 from benchmarks.pages import Figures
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
 from matchengine.venue.client.exchange import ExchangeClient
 
-_ONE_ACCOUNT, _VENUE = "one account", "a venue"
-
 
 async def cluster(plan: Plan) -> Rows:
     """Each figure on new nodes."""
-    for name in (_ONE_ACCOUNT, _VENUE):
+    for name in (VENUE, ONE_ACCOUNT):
         rate = await _throughput(plan, name)
-        with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
-            without = await _throughput(plan, name)
-        yield name, {"messages/s": rate, "with `--journal off`": without, "% of that": 100 * rate / without}
-    yield "one account, with TLS", {"messages/s": await _throughput(plan, _ONE_ACCOUNT, tls=True)}
-    figures = {}
+        figures = {"messages/s": rate}
+        if plan.beside is not None:
+            figures |= plan.beside.compared(rate, await _throughput(plan, name, release=plan.beside))
+        if name == VENUE:
+            with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
+                figures["with `--journal off`"] = await _throughput(plan, name)
+        yield name, figures
+    yield "one account, with TLS", {"messages/s": await _throughput(plan, ONE_ACCOUNT, tls=True)}
+    result = NEEDS_GO
     if has_go_programs():
-        figures = {"messages/s": await _throughput(plan, _ONE_ACCOUNT, backend=ClusterEngine.HASHICORP)}
-    yield "one account, HashiCorp backend", figures
-
-
-def _flow(plan: Plan, name: str) -> tuple[list[bytes], list[bytes]]:
-    """The settings for an engine alone, and the batches."""
-    return (venue_settings(), plan.flow.of_a_venue) if name == _VENUE else ([], plan.flow.of_one_account)
+        result = {"messages/s": await _throughput(plan, ONE_ACCOUNT, backend=ClusterEngine.HASHICORP)}
+    yield "one account, HashiCorp backend", result
 
 
 @asynccontextmanager
 async def _prepared(name: str, **options) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
     async with running_cluster(**options) as (nodes, client):
-        if name == _VENUE:
-            await client.set_rules(SYMBOL, positions=True, maker_fee=MAKER_FEE, taker_fee=TAKER_FEE)
-            await set_up(nodes, _set_limits, range(1, ACCOUNTS + 1))
+        if name == VENUE:
+            for symbol in map(flow.symbol_of, flow.VENUE_INSTRUMENTS):
+                if symbol != flow.SYMBOL:
+                    await client.add_instrument(symbol, "1", "1")
+                await client.set_rules(symbol, positions=True, maker_fee=flow.MAKER_FEE, taker_fee=flow.TAKER_FEE)
+            await set_up(nodes, _set_limits, flow.ACCOUNTS)
         yield nodes, client
 
 
 async def _throughput(plan: Plan, name: str, **options) -> float:
-    _, batches = _flow(plan, name)
     async with _prepared(name, **options) as (_, client):
-        rate, _ = await _full_load(plan, client, batches)
+        rate, _ = await _full_load(plan, client, plan.flow.batches[name])
     return rate
 
 
 async def _set_limits(client: ExchangeClient, account: int) -> None:
-    size = str(MAX_SIZE)
-    await client.set_limits(account, SYMBOL, max_order_quantity=size, max_order_amount=size, max_position=size)
+    size = str(flow.MAX_SIZE)
+    for symbol in map(flow.symbol_of, flow.instruments_of(account)):
+        await client.set_limits(account, symbol, max_order_quantity=size, max_order_amount=size, max_position=size)
 
 
 async def _full_load(plan: Plan, client: ExchangeClient, batches: list[bytes]) -> tuple[float, int]:
@@ -91,11 +83,11 @@ async def _full_load(plan: Plan, client: ExchangeClient, batches: list[bytes]) -
 
 async def subscribers(plan: Plan) -> Rows:
     """The throughput beside benchmarks/subscriber.py, how much of each feed it receives, and how late."""
-    rate, sent, at_end, in_all, behind_s = await _followed(plan, _ONE_ACCOUNT, "feeds")
-    published = engine_after(sent)
+    rate, sent, at_end, in_all, behind_s = await _followed(plan, ONE_ACCOUNT, "feeds")
+    published = engine_after(flow.settings(ONE_ACCOUNT), sent)
     reports = 3 * published.account_sequence(1)
     yield (
-        _ONE_ACCOUNT,
+        ONE_ACCOUNT,
         {
             "messages/s": rate,
             "% of trades": 100 * in_all["trades"] / 3 / published.totals()[2],
@@ -108,9 +100,9 @@ async def subscribers(plan: Plan) -> Rows:
 
 async def drop_copy(plan: Plan) -> Rows:
     """The same for one stream of the reports of all accounts."""
-    for name in (_ONE_ACCOUNT, _VENUE):
+    for name in (VENUE, ONE_ACCOUNT):
         rate, sent, at_end, in_all, behind_s = await _followed(plan, name, "drop-copy")
-        matching = engine_after(_flow(plan, name)[0])
+        matching = engine_after(flow.settings(name))
         reports = sum((len(matching.execute(batch, 0)) - ANSWER_HEADER_BYTES) // REPORT_BYTES for batch in sent)
         yield (
             name,
@@ -125,7 +117,7 @@ async def drop_copy(plan: Plan) -> Rows:
 
 async def _followed(plan: Plan, name: str, what: str) -> tuple[float, list[bytes], Figures, Figures, float]:
     """The throughput, the batches, a subscriber's counts behind the load and in the end, and the seconds between."""
-    _, batches = _flow(plan, name)
+    batches = plan.flow.batches[name]
     async with _prepared(name) as (nodes, client):
         command = (sys.executable, "-m", "benchmarks.subscriber", what, *nodes.addresses)
         # uvloop's own subprocesses fork, which gRPC's threads do not allow.
@@ -143,14 +135,3 @@ async def _followed(plan: Plan, name: str, what: str) -> tuple[float, list[bytes
                 await asyncio.sleep(plan.warm_up_s)
                 latest = await received()
     return rate, [*islice(cycle(batches), sent)], at_end, latest, max(latest["at"] - ended, 0)
-
-
-async def engine(plan: Plan) -> Rows:
-    """One pass of the flow, in CPU time of this thread."""
-    for name in (_ONE_ACCOUNT, _VENUE):
-        settings, batches = _flow(plan, name)
-        matching = engine_after(settings)
-        began = time.thread_time()
-        for batch in batches:
-            matching.execute(batch, 0)
-        yield name, {"messages/s": len(batches) * BATCH / (time.thread_time() - began)}

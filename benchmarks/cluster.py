@@ -9,26 +9,29 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.flow import SYMBOL, Flow
-from benchmarks.pages import Figures
+from benchmarks.flow import ROOT, SYMBOL, Flow
+from benchmarks.pages import Result
+from benchmarks.releases import Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import ChildProcess, NodeProcess, node_command
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.v1.exchange_pb2 import SubmitResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
 from matchengine.venue.client.exchange import ExchangeClient
 
-ROOT = Path(__file__).resolve().parents[1]
 GO_PROGRAMS = ROOT / "build" / "engine"
-Rows = AsyncIterator[tuple[str, Figures]]
+NEEDS_GO = "needs Go"
+Rows = AsyncIterator[tuple[str, Result]]
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The flow of a run, and the size of each measurement."""
+    """The flow of a run, the release beside this one, and the size of each measurement."""
 
     flow: Flow
+    beside: Release | None = None
     seconds: float = 2.0
     kills: int = 2
     resting_orders: int = 1_000_000
@@ -46,12 +49,21 @@ def has_go_programs() -> bool:
 
 @asynccontextmanager
 async def running_cluster(
-    backend: ClusterEngine = ClusterEngine.MATCHENGINE, *, tls: bool = False, order_entry: bool = False
+    backend: ClusterEngine = ClusterEngine.MATCHENGINE,
+    *,
+    tls: bool = False,
+    order_entry: bool = False,
+    release: Release | None = None,
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
-    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards."""
+    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards.
+
+    The nodes of another ``release`` take none of the other options.
+    """
     with work_directory(None) as directory:
         certificates = _certify(directory / "certificates") if tls else None
         cluster = LocalCluster(3, directory, backend, "fast", order_entry=order_entry, certificates=certificates)
+        if release is not None:
+            cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:
             await cluster.start()
             async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
@@ -59,6 +71,16 @@ async def running_cluster(
                 yield cluster, client
         finally:
             await cluster.stop()
+
+
+class _ReleasedNode(ChildProcess):
+    """A node of another release, in the place of one of ours."""
+
+    def __init__(self, release: Release, node: NodeProcess, directory: Path) -> None:
+        is_founder = node.id == "node1"
+        _, *arguments = node_command(node.id, node.address, directory / node.id, bootstrap=is_founder, profile="fast")
+        super().__init__(node.id, release.python(*arguments), node.log)
+        self.address = node.address
 
 
 def _certify(directory: Path) -> Path:

@@ -2,29 +2,41 @@
 
 from __future__ import annotations
 
+import hashlib
+import pickle
 import random
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from functools import cache, cached_property, partial
+from functools import cache, partial
 from itertools import chain, islice
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from matchengine.exchange import codec
-from matchengine.exchange.codec import CommandRecord, CommandType, OrderFlag, OrdType, Side, TimeInForce
-from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES
+from matchengine.exchange.client_ids import number_of, pack_text
+from matchengine.exchange.codec import Attributes, CommandRecord, CommandType, OrderFlag, OrdType, Side, TimeInForce
+from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import Limit, Rule
+from matchengine.exchange.types import Limit, Rule, SelfTrade
 from matchengine.tools.replay.flash import load_flash
 
+ROOT = Path(__file__).resolve().parents[1]
 SYMBOL = "BENCH"
-LISTING = codec.pack_definition(codec.Definition(SYMBOL.encode(), 0, 0, 1, 1))
+VENUE, ONE_ACCOUNT = "a venue", "one account"
+#: Messages in a batch; the attributes of an order do not count.
 BATCH = 1_000
-ACCOUNTS = 1_000
-INSTRUMENTS = 1_000
+ACCOUNTS = range(1, 1_001)
+VENUE_INSTRUMENTS = range(1, 17)
+BOOK_INSTRUMENTS = range(1, 1_001)
 #: A venue's fees in millionths, and its limits: each order is checked against them, but none reaches them.
 MAKER_FEE, TAKER_FEE, MAX_SIZE = 100, 300, 10**12
+
+#: Of so many orders of a venue that may rest, one is a stop order and one an iceberg.
+_SPECIAL = 50
+#: How far a stop price is from the order's limit, in ticks.
+_STOP_DISTANCE = 500
+_PREVENT_SELF_TRADE = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
 
 _order = partial(
     CommandRecord, CommandType.NEW, ord_type=OrdType.LIMIT, time_in_force=TimeInForce.GTC, instrument=1, account=1
@@ -33,34 +45,33 @@ _order = partial(
 
 @dataclass(frozen=True)
 class Flow:
-    """Packed commands in instrument 1."""
+    """The same messages twice, in full batches.  They leave empty books, so they can repeat."""
 
     name: str
-    commands: bytes
-
-    @cached_property
-    def of_one_account(self) -> list[bytes]:
-        return self._of_accounts(1)
-
-    @cached_property
-    def of_a_venue(self) -> list[bytes]:
-        return self._of_accounts(ACCOUNTS)
-
-    def _of_accounts(self, accounts: int) -> list[bytes]:
-        """Full batches, in which an order's id decides its account.  They leave an empty book, so they can repeat."""
-        count = (len(self.commands) // codec.COMMAND_BYTES + accounts) // BATCH * BATCH - accounts
-        spread = (
-            replace(command, account=1 + (command.orig_cl_ord_id or command.cl_ord_id) % accounts)
-            for command in islice(codec.unpack_commands(self.commands), count)
-        )
-        cancels = (CommandRecord(CommandType.CANCEL_ALL, account=1 + number) for number in range(accounts))
-        return _batches(command.pack() for command in chain(spread, cancels))
+    #: Of VENUE and of ONE_ACCOUNT.
+    batches: dict[str, list[bytes]]
 
 
-def recorded_flow(data: Path) -> Flow | None:
-    """The published flow, if the test data is there."""
+def full_flow(data: Path) -> Flow:
+    """The published flow if the test data is there, or else a generated one of its size."""
     path = data / "flash" / "normal.bin.xz"
-    return Flow("`normal`", load_flash(path).workload.commands) if path.exists() else None
+    if path.exists():
+        return _kept("normal", lambda: _flow("`normal`", load_flash(path).workload.commands))
+    return _kept("generated", lambda: generated_flow(1_000_000))
+
+
+def _kept(name: str, make: Callable[[], Flow]) -> Flow:
+    """A flow takes many seconds to make, so it is kept in build/ until this file changes."""
+    digest = hashlib.sha256(Path(__file__).read_bytes()).digest()
+    path = ROOT / "build" / "flows" / name
+    if path.exists() and (kept := path.read_bytes()).startswith(digest):
+        return pickle.loads(memoryview(kept)[len(digest) :])
+    flow = make()
+    path.parent.mkdir(parents=True, exist_ok=True)
+    unfinished = path.with_suffix(".new")
+    unfinished.write_bytes(digest + pickle.dumps(flow))
+    unfinished.replace(path)
+    return flow
 
 
 def generated_flow(orders: int) -> Flow:
@@ -74,13 +85,62 @@ def generated_flow(orders: int) -> Flow:
         fields = {"price": middle - away if side is Side.BUY else middle + away, "quantity": chance.randint(1, 100)}
         time_in_force = TimeInForce.IOC if chance.random() < 0.15 else TimeInForce.GTC
         commands.append(_order(side, time_in_force=time_in_force, cl_ord_id=name, **fields))
-        target = max(1, name - int(chance.expovariate(0.01)))
+        target = {"account": 1, "orig_cl_ord_id": max(1, name - int(chance.expovariate(0.01)))}
         if chance.random() < 0.8:
-            commands.append(CommandRecord(CommandType.CANCEL, orig_cl_ord_id=target))
+            commands.append(CommandRecord(CommandType.CANCEL, **target))
         else:
-            flags = OrderFlag.QUANTITY_IS_LEAVES
-            commands.append(CommandRecord(CommandType.REPLACE, orig_cl_ord_id=target, flags=flags, **fields))
-    return Flow("generated", b"".join(command.pack() for command in commands))
+            commands.append(CommandRecord(CommandType.REPLACE, flags=OrderFlag.QUANTITY_IS_LEAVES, **target, **fields))
+    return _flow("generated", b"".join(command.pack() for command in commands))
+
+
+def _flow(name: str, commands: bytes) -> Flow:
+    """From packed commands of account 1 in instrument 1.  In the last batch, each account cancels all its orders."""
+    size = BATCH * codec.COMMAND_BYTES
+    parts = [commands[start : start + size] for start in range(0, len(commands) - size + 1, size)][:-1]
+    cancels = [CommandRecord(CommandType.CANCEL_ALL, account=account).pack() for account in ACCOUNTS]
+    last = codec.pack_batch(b"".join(cancels))
+    venue = [_text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts]
+    return Flow(name, {VENUE: [*venue, last], ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
+
+
+def instruments_of(account: int) -> range:
+    """The four instruments of a venue in which an account trades."""
+    return VENUE_INSTRUMENTS[account % 4 :: 4]
+
+
+def _at_a_venue(command: CommandRecord) -> tuple[CommandRecord, str]:
+    """The command as a venue gets it, and the text of a new id.  The order's id decides all that is added."""
+    name = command.orig_cl_ord_id or command.cl_ord_id
+    account, text = ACCOUNTS[name % len(ACCOUNTS)], _text(name)
+    number = number_of(text)
+    instrument, kind = instruments_of(account)[number % 4], number // 4 % _SPECIAL
+    is_stop, is_iceberg = kind == 0, kind == 1
+    command = replace(command, account=account, instrument=instrument)
+    if command.type != CommandType.NEW:
+        # An amendment names self-trade prevention anew, but below machine level 7 that of a waiting stop must not.
+        prevention = _PREVENT_SELF_TRADE if command.type == CommandType.REPLACE and not is_stop else 0
+        return replace(command, orig_cl_ord_id=number, flags=command.flags | prevention), ""
+    command = replace(command, cl_ord_id=number, flags=_PREVENT_SELF_TRADE)
+    if is_stop and command.time_in_force == TimeInForce.GTC:
+        stop_price = command.price + (_STOP_DISTANCE if command.side == Side.BUY else -_STOP_DISTANCE)
+        command = replace(command, ord_type=OrdType.STOP_LIMIT, attributes=Attributes(stop_price=stop_price))
+    elif is_iceberg and command.time_in_force == TimeInForce.GTC:
+        command = replace(command, attributes=Attributes(display_quantity=1 + command.quantity // 4))
+    return command, text
+
+
+def _text(name: int) -> str:
+    """A client id of 16 characters.  With UUIDs, a full batch would be too large."""
+    return f"ORD-{name:012}"
+
+
+def _text_batch(commands: Iterable[tuple[CommandRecord, str]]) -> bytes:
+    records, texts = [], []
+    for command, text in commands:
+        records.append(command.pack())
+        if text:
+            texts.append(pack_text(command.account, text))
+    return codec.pack_batch(b"".join(records), KIND_TEXT_ORDERS) + b"".join(texts)
 
 
 def single_order(account: int, name: int) -> bytes:
@@ -89,37 +149,65 @@ def single_order(account: int, name: int) -> bytes:
     return codec.pack_batch(_order(side, account=account, cl_ord_id=name, price=100, quantity=1).pack())
 
 
-def venue_settings() -> list[bytes]:
-    """Positions, fees and limits for an engine alone; nodes take them by calls only."""
+def symbol_of(instrument: int) -> str:
+    return SYMBOL if instrument == 1 else f"{SYMBOL}{instrument}"
+
+
+def listings(instruments: Iterable[int]) -> list[bytes]:
+    """The batches that add the instruments to an engine alone."""
+    return [codec.pack_definition(codec.Definition(symbol_of(each).encode(), 0, 0, 1, 1)) for each in instruments]
+
+
+def settings(name: str) -> list[bytes]:
+    """What an engine alone needs before the batches of VENUE or ONE_ACCOUNT; nodes take it by calls only."""
+    if name == ONE_ACCOUNT:
+        return listings([1])
     rules = {Rule.POSITIONS: 1, Rule.MAKER_FEE: MAKER_FEE, Rule.TAKER_FEE: TAKER_FEE}
-    records = [codec.pack_setting(CommandType.SET_RULE, rule, value, 1) for rule, value in rules.items()]
-    for limit in (Limit.MAX_ORDER_QUANTITY, Limit.MAX_ORDER_AMOUNT, Limit.MAX_POSITION):
-        records += [codec.pack_setting(CommandType.SET_LIMIT, limit, MAX_SIZE, 1, 1 + each) for each in range(ACCOUNTS)]
-    return _batches(records, KIND_RULES)
+    records = [
+        codec.pack_setting(CommandType.SET_RULE, rule, value, instrument)
+        for instrument in VENUE_INSTRUMENTS
+        for rule, value in rules.items()
+    ]
+    records += [
+        codec.pack_setting(CommandType.SET_LIMIT, limit, MAX_SIZE, instrument, account)
+        for account in ACCOUNTS
+        for instrument in instruments_of(account)
+        for limit in (Limit.MAX_ORDER_QUANTITY, Limit.MAX_ORDER_AMOUNT, Limit.MAX_POSITION)
+    ]
+    return listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in _parts(records)]
 
 
 @cache
 def large_book(orders: int) -> list[bytes]:
     """Orders at 100 prices in each instrument; bids are below all offers."""
-    records = []
-    for name in range(1, orders + 1):
-        turn, instrument = divmod(name, INSTRUMENTS)
-        side, price = (Side.BUY, 1 + turn % 100) if turn % 2 else (Side.SELL, 1_000 + turn % 100)
-        # A prime, so that each account has orders in all instruments.
-        account = 1 + name % 997
-        order = _order(side, instrument=1 + instrument, account=account, cl_ord_id=name, price=price, quantity=10)
-        records.append(order.pack())
-    return _batches(records)
+    parts = _parts(_resting_order(name).pack() for name in range(1, orders + 1))
+    return [codec.pack_batch(b"".join(part), KIND_ORDERS) for part in parts]
 
 
-def engine_after(batches: Iterable[bytes]) -> MatchingEngine:
-    """A new engine with the instrument, which has executed these batches."""
+@cache
+def large_book_with_texts(orders: int) -> list[bytes]:
+    """The same with texts as client ids, in smaller batches that have room for them."""
+    texts = ((name, _text(name)) for name in range(1, orders + 1))
+    commands = ((replace(_resting_order(name), cl_ord_id=number_of(text)), text) for name, text in texts)
+    return [*map(_text_batch, _parts(commands, BATCH // 2))]
+
+
+def _resting_order(name: int) -> CommandRecord:
+    turn, place = divmod(name, len(BOOK_INSTRUMENTS))
+    side, price = (Side.BUY, 1 + turn % 100) if turn % 2 else (Side.SELL, 1_000 + turn % 100)
+    # A prime, so that each account has orders in all instruments.
+    account = 1 + name % 997
+    return _order(side, instrument=BOOK_INSTRUMENTS[place], account=account, cl_ord_id=name, price=price, quantity=10)
+
+
+def engine_after(*batches: Iterable[bytes]) -> MatchingEngine:
+    """A new engine that has executed these batches."""
     engine = MatchingEngine()
-    for batch in chain([LISTING], batches):
+    for batch in chain(*batches):
         engine.execute(batch, 0)
     return engine
 
 
-def _batches(records: Iterable[bytes], kind: int = KIND_ORDERS) -> list[bytes]:
-    remaining = iter(records)
-    return [codec.pack_batch(part, kind) for part in iter(lambda: b"".join(islice(remaining, BATCH)), b"")]
+def _parts(things: Iterable, size: int = BATCH) -> Iterator[list]:
+    remaining = iter(things)
+    return iter(lambda: [*islice(remaining, size)], [])

@@ -14,7 +14,8 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from benchmarks.cluster import GO_PROGRAMS, ROOT, Plan, Rows, has_go_programs
+from benchmarks.cluster import GO_PROGRAMS, NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.flow import ROOT
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import ChildProcess, free_addresses
 
@@ -22,14 +23,14 @@ _PROGRAMS = {
     "Go": [str(GO_PROGRAMS / "wordtracker")],
     "matchengine": [sys.executable, str(ROOT / "examples" / "words.py")],
 }
-_WORKERS = (1, 10, 64)
+_WORKERS = (1, 10, 64, 256)
 _TIMEOUT_S = 30
 
 
 async def word_trackers(plan: Plan) -> Rows:
     """One cluster runs at a time."""
     if not has_go_programs():
-        yield "word tracker", {}
+        yield "word tracker", NEEDS_GO
         return
     rows = {workers: {} for workers in _WORKERS}
     for name, program in _PROGRAMS.items():

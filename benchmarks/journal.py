@@ -10,7 +10,7 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.cluster import Plan, Rows
-from benchmarks.flow import LISTING
+from benchmarks.flow import VENUE, VENUE_INSTRUMENTS, settings
 from benchmarks.pages import Figures
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
@@ -38,7 +38,7 @@ async def large_journal(plan: Plan) -> Rows:
             cluster = LocalCluster(1, directory, profile="fast")
             (node,) = cluster.nodes
             began_ns = time.time_ns()
-            orders = _prepare(node, directory, plan.flow.of_a_venue, reports)
+            orders = _prepare(node, directory, plan.flow.batches[VENUE], reports)
             times = range(began_ns, (began_ns + time.time_ns()) // 2)
             try:
                 began = time.perf_counter()
@@ -63,11 +63,12 @@ def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: 
     exchange = RecordedExchange(retention=Retention())
     keeper = exchange.keeper
     keeper.open(str(directory), node.id, str)
-    for index, batch in enumerate(chain([LISTING], cycle(batches)), 1):
+    first = settings(VENUE)
+    for index, batch in enumerate(chain(first, cycle(batches)), 1):
         exchange.apply([Entry(index, 1, data=batch, appended_at=time.time_ns(), level=NEWEST_LEVEL)])
         if write := keeper.passed(index):
             write()
-        if exchange.engine.book_sequence(1) >= reports:
+        if index > len(first) and sum(map(exchange.engine.book_sequence, VENUE_INSTRUMENTS)) >= reports:
             break
     keeper.seal(index, index)()
     backup, data = directory / "backup", directory / node.id

@@ -8,9 +8,11 @@ import re
 from pathlib import Path
 from statistics import median
 
-#: The figures of one measurement by column; none for a row that needs Go where that is missing.
+#: The figures of one measurement by column.
 Figures = dict[str, float]
-Samples = dict[str, list[Figures]]
+#: Or why it was not run.
+Result = Figures | str
+Samples = dict[str, list[Result]]
 
 #: What the README states: its words, and the part, row and column of the figure.
 HEADLINES = {
@@ -30,15 +32,16 @@ def rounded(figure: float) -> str:
 
 def table(samples: Samples) -> str:
     """The median of each figure.  The first column also has the lowest and the highest sample."""
-    columns = list(dict.fromkeys(column for row in samples.values() for column in row[0])) or ["result"]
+    measured = [row[0] for row in samples.values() if not isinstance(row[0], str)]
+    columns = list(dict.fromkeys(column for figures in measured for column in figures)) or ["result"]
     lines = [["", *columns], ["---"] * (1 + len(columns))]
     for name, row in samples.items():
-        if row[0]:
+        if not isinstance(row[0], str):
             cells = [rounded(median(figures[each] for figures in row)) if each in row[0] else "" for each in columns]
             first = [figures[columns[0]] for figures in row]
             cells[0] += f" ({rounded(min(first))} to {rounded(max(first))})" if len(row) > 1 else ""
         else:
-            cells = ["not run: needs Go", *[""] * (len(columns) - 1)]
+            cells = [f"not run: {row[0]}", *[""] * (len(columns) - 1)]
         lines.append([name, *cells])
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from benchmarks import flow
-from benchmarks.cluster import Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
 from benchmarks.single_orders import order
 from matchengine.cluster.local import ClusterEngine
 
@@ -17,7 +17,7 @@ async def failover(plan: Plan) -> Rows:
         ("HashiCorp backend", ClusterEngine.HASHICORP),
     ):
         if backend is ClusterEngine.HASHICORP and not has_go_programs():
-            yield name, {}
+            yield name, NEEDS_GO
             continue
         async with running_cluster(backend) as (cluster, client):
             for kill in range(plan.kills):
@@ -38,7 +38,7 @@ async def large_book(plan: Plan) -> Rows:
     """The snapshot and the restart are those of a follower."""
     batches = flow.large_book(plan.resting_orders)
     async with running_cluster() as (cluster, client):
-        await set_up(cluster, lambda own, n: own.add_instrument(f"I{n}", "1", "1"), range(2, flow.INSTRUMENTS + 1))
+        await set_up(cluster, lambda own, n: own.add_instrument(flow.symbol_of(n), "1", "1"), flow.BOOK_INSTRUMENTS[1:])
         await submit_all(client, batches)
         leader = await cluster.leader()
         follower = next(node for node in cluster.nodes if node is not leader)
@@ -56,4 +56,4 @@ async def large_book(plan: Plan) -> Rows:
             "snapshot, s": snapshot_s,
             "restart, s": time.perf_counter() - began,
         }
-    yield f"{plan.resting_orders:,} orders in {flow.INSTRUMENTS:,} instruments", figures
+    yield f"{plan.resting_orders:,} orders in {len(flow.BOOK_INSTRUMENTS):,} instruments", figures

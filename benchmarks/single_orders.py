@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from functools import partial
 from itertools import count
 
-from benchmarks.cluster import Plan, Rows, has_go_programs, running_cluster
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL, single_order
 from benchmarks.pages import Figures
 from matchengine.cluster.local import ClusterEngine, LocalCluster
@@ -18,7 +18,13 @@ from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
 #: Sends an order for one lot at 100 with this id, a buy if it is odd, and returns when it is accepted.
 Caller = Callable[[int], Awaitable[None]]
+#: How many connections the rows of binary order entry have, and those of etcd.
+CLIENTS = (1, 64, 256)
 _ids = count(1)
+
+
+def counted(clients: int) -> str:
+    return "1 client" if clients == 1 else f"{clients} clients"
 
 
 async def closed_loop(plan: Plan, callers: list[Caller]) -> Figures:
@@ -59,12 +65,13 @@ async def clients(plan: Plan) -> Rows:
     async with running_cluster(order_entry=True) as (cluster, client):
         yield "1 caller", await closed_loop(plan, [partial(order, client)])
         yield "256 callers that share a client", await closed_loop(plan, [partial(order, client)] * 256)
-        yield "64 clients, gRPC", await _own_clients(plan, cluster, order_entry=False)
-        yield "64 clients, binary order entry", await _own_clients(plan, cluster, order_entry=True)
+        yield "64 clients, gRPC", await _own_clients(plan, cluster, 64, order_entry=False)
+        for number in CLIENTS:
+            yield f"{counted(number)}, binary order entry", await _own_clients(plan, cluster, number, order_entry=True)
     yield "1 caller, with TLS", await _alone(plan, tls=True)
     yield (
         "1 caller, HashiCorp backend",
-        await _alone(plan, backend=ClusterEngine.HASHICORP) if has_go_programs() else {},
+        await _alone(plan, backend=ClusterEngine.HASHICORP) if has_go_programs() else NEEDS_GO,
     )
 
 
@@ -73,8 +80,8 @@ async def _alone(plan: Plan, **options) -> Figures:
         return await closed_loop(plan, [partial(order, client)])
 
 
-async def _own_clients(plan: Plan, cluster: LocalCluster, *, order_entry: bool) -> Figures:
+async def _own_clients(plan: Plan, cluster: LocalCluster, number: int, *, order_entry: bool) -> Figures:
     async with AsyncExitStack() as stack:
-        own = [ExchangeClient(cluster.addresses, account=1 + number, order_entry=order_entry) for number in range(64)]
+        own = [ExchangeClient(cluster.addresses, account=1 + each, order_entry=order_entry) for each in range(number)]
         await asyncio.gather(*map(stack.enter_async_context, own))
         return await closed_loop(plan, [partial(_packed_order, client) for client in own])

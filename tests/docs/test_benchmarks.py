@@ -9,23 +9,37 @@ from benchmarks import __main__ as bench
 from benchmarks import flow, pages
 from tests.docs.page_blocks import ROOT
 
+from matchengine.exchange.base_engine import NEWEST_LEVEL
+from matchengine.exchange.codec import CommandType, unpack_batch
+from matchengine.exchange.layout import MAX_BATCH_BYTES
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 
-def test_a_venue_makes_the_trades_of_one_account_and_books_them():
-    generated = flow.generated_flow(5_000)
-    alone = flow.engine_after(generated.of_one_account)
-    venue = flow.engine_after([*flow.venue_settings(), *generated.of_a_venue])
-    assert venue.totals()[2] == pytest.approx(alone.totals()[2], rel=0.2)
-    assert set(venue.reasons()) == set(alone.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER}
-    positions = [venue.position(account, 1) for account in range(1, flow.ACCOUNTS + 1)]
-    assert sum(position.fees > 0 for position in positions) > flow.ACCOUNTS / 2
-    assert venue.depth(1, 1) == alone.depth(1, 1) == ([], [])
+@pytest.mark.parametrize("level", [6, NEWEST_LEVEL])
+def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(level):
+    *batches, last = flow.generated_flow(5_000).batches[flow.VENUE]
+    assert max(map(len, batches)) <= MAX_BATCH_BYTES
+    assert {len(unpack_batch(batch)) for batch in [*batches, last]} == {flow.BATCH}
+    venue = MatchingEngine(level=level)
+    for batch in [*flow.settings(flow.VENUE), *batches]:
+        venue.execute(batch, 0)
+    assert set(venue.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER, Reason.SELF_TRADE_PREVENTED}
+    news = [command for batch in batches for command in unpack_batch(batch) if command.type == CommandType.NEW]
+    resting = [new for new in news if venue.order(new.account, new.cl_ord_id)]
+    assert all(venue.client_ids.text(new.account, new.cl_ord_id).startswith("ORD-") for new in resting)
+    assert any(new.attributes and new.attributes.stop_price for new in resting)
+    assert any(new.attributes and new.attributes.display_quantity for new in resting)
+    for instrument in flow.VENUE_INSTRUMENTS:
+        positions = filter(None, (venue.position(account, instrument) for account in flow.ACCOUNTS))
+        assert any(position.fees > 0 for position in positions)
+    venue.execute(last, 0)
+    assert venue.totals()[0] == 0
 
 
 def test_a_table_has_medians_and_says_what_was_not_run():
     rounds = [{"orders/s": 1_234_567, "ms": 2.04}, {"orders/s": 999, "ms": 0.5}, {"orders/s": 45_678, "ms": 31.0}]
-    assert pages.table({"ours": rounds, "some": [{"orders/s": 5}], "theirs": [{}]}).splitlines() == [
+    assert pages.table({"ours": rounds, "some": [{"orders/s": 5}], "theirs": ["needs Go"]}).splitlines() == [
         "|  | orders/s | ms |",
         "| --- | --- | --- |",
         "| ours | 45,700 (999 to 1,230,000) | 2.0 |",

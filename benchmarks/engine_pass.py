@@ -1,0 +1,44 @@
+"""One pass of a new matching engine: engine_pass.py SETTINGS [--recorded] < BATCHES
+
+Standard input has batches, each behind its size as a u32.  The first SETTINGS of them are not measured.  Prints what
+the others have cost, as JSON.  Earlier releases run this file too, so it uses only names that they have.
+"""
+
+from __future__ import annotations
+
+import json
+import resource
+import sys
+import time
+from pathlib import Path
+
+from matchengine.exchange.matching_engine import MatchingEngine
+
+
+def resident_bytes() -> int:
+    return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
+
+
+def main(settings: int, *, is_recorded: bool) -> None:
+    read, batches = sys.stdin.buffer.read, []
+    while size := int.from_bytes(read(4), "little"):
+        batches.append(read(size))
+    engine = MatchingEngine(is_recorded=is_recorded)
+
+    def execute(some: list[bytes]) -> None:
+        for batch in some:
+            engine.execute(batch, 0)
+            if is_recorded:
+                engine.take_updates()
+                engine.take_full_reports()
+
+    execute(batches[:settings])
+    before, began = resident_bytes(), time.thread_time()
+    execute(batches[settings:])
+    cost = {"cpu_s": time.thread_time() - began, "bytes": resident_bytes() - before}
+    open_orders, _, trades = engine.totals()
+    print(json.dumps(cost | {"open_orders": open_orders, "trades": trades}))
+
+
+if __name__ == "__main__":
+    main(int(sys.argv[1]), is_recorded="--recorded" in sys.argv)

@@ -1,0 +1,59 @@
+"""The versions of the program that a run measures: this one, and an earlier one beside it."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from benchmarks.flow import ROOT
+from benchmarks.pages import Figures
+
+
+@dataclass(frozen=True)
+class Release:
+    """A directory with the source and its compiled kernel, and a Python that has its packages."""
+
+    name: str
+    directory: Path
+    interpreter: str
+
+    def python(self, *arguments: str) -> list[str]:
+        """The command that runs its Python on its source."""
+        return ["env", f"PYTHONPATH={self.directory / 'src'}", self.interpreter, "-P", *arguments]
+
+    def compared(self, rate: float, its_rate: float) -> Figures:
+        """The columns for its rate, and for the ratio of ours to it."""
+        return {self.name: its_rate, "% of that": 100 * rate / its_rate}
+
+
+THIS = Release("matchengine", ROOT, sys.executable)
+
+
+def earlier_release(source: str) -> Release:
+    """From a directory with a built .venv, or from a commit, which is built in build/; ValueError for anything else."""
+    directory = Path(source).absolute()
+    if not directory.is_dir():
+        return _built(source)
+    interpreter = directory / ".venv" / "bin" / "python"
+    if not interpreter.exists():
+        raise ValueError(f"{source} has no .venv; run make venv in it")
+    return Release(directory.name, directory, str(interpreter))
+
+
+def _built(commit: str) -> Release:
+    command = ["git", "rev-parse", "--short=8", "--verify", "--end-of-options", f"{commit}^{{commit}}"]
+    name = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
+    if not name:
+        raise ValueError(f"{commit!r} is neither a directory nor a commit of this repository")
+    directory = ROOT / "build" / "releases" / name
+    # The tree is unpacked whole or not at all.  Its Makefile knows whether it is built.
+    if not directory.exists():
+        unfinished = directory.with_suffix(".new")
+        unfinished.mkdir(parents=True, exist_ok=True)
+        archive = subprocess.run(["git", "archive", name], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+        subprocess.run(["tar", "-x", "-C", unfinished], input=archive, check=True)
+        unfinished.rename(directory)
+    subprocess.run(["make", "-C", directory, "venv"], stdout=sys.stderr, check=True)
+    return earlier_release(str(directory))
