@@ -13,7 +13,6 @@ import warnings
 from collections.abc import Callable, Iterable
 from hashlib import sha256
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import bundled_requests
@@ -85,10 +84,10 @@ from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, load_flash
 from matchengine.tools.replay.lobster import load_lobster
 from matchengine.tools.replay.order_file import load_orders
 from matchengine.v1 import exchange_pb2
-from matchengine.venue.exchange_machine import ExchangeStateMachine
-from matchengine.venue.server.batches import check_orders
+from matchengine.venue.server.batches import check_gateway_orders, check_orders
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.server.translation import Translator
+from matchengine.venue.server.translation import add_answer
+from matchengine.venue.typed_commands import pack_commands
 from matchengine.wire import raft_transport_pb2 as pb
 
 #: Files are asked for with a directory that is there.
@@ -422,15 +421,12 @@ def _batch_at_engine(data: bytes) -> None:
 
 def _typed_commands(data: bytes) -> None:
     request = exchange_pb2.SubmitRequest.FromString(data)
-    machine = SessionMachine(ExchangeStateMachine())
-    machine.levels = machine.newest_levels
-    machine.inner.engine = engine = _engine()
-    translator = Translator(SimpleNamespace(machine=machine))
-    packed = translator.pack(request.commands)
-    check_orders(packed)
+    engine = _engine()
+    packed = pack_commands(request.commands, engine.find_instrument, engine.level)
+    assert check_gateway_orders(packed) == len(request.commands)
     answer = engine.execute(packed, 3)
     response = exchange_pb2.SubmitResponse()
-    translator.add_reports(response, answer[layout.ANSWER_HEADER.size :])
+    add_answer(response, answer[layout.ANSWER_HEADER.size :], engine)
     assert len(response.reports) >= len(request.commands) or not request.commands
 
 

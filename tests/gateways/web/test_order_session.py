@@ -37,7 +37,7 @@ class Client:
 
 
 def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
-    monkeypatch.setattr(order_session, "ExchangeClient", Client)
+    monkeypatch.setattr(order_session, "GatewayClient", Client)
     monkeypatch.setattr(order_session, "TIMEOUT_S", 0)
 
     async def use():

@@ -15,7 +15,7 @@ from matchengine.replication.raft import leadership, quorum
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
 from matchengine.v1.exchange_pb2 import NewOrder, ReportsRequest
-from matchengine.venue.server import translation
+from matchengine.venue import typed_commands
 from matchengine.venue.server.account_reports import AccountReports
 
 
@@ -53,13 +53,13 @@ def _count(majority: Callable[[Sequence[int]], int]) -> None:
 
 AN_HOUR = 3600 * 10**9
 _BEGIN = AccountReports.__init__
-_ATTRIBUTES = translation._attributes
+_ATTRIBUTES = typed_commands._attributes
 BUGS = {
     "reads without a read index": lambda: setattr(RaftNode, "read_index", _read_what_is_here),
     "retries are executed again": lambda: setattr(SessionMachine, "_command", _execute_every_time),
     "one node is a majority": lambda: _count(max),
     "reports come again after a resume": lambda: setattr(AccountReports, "__init__", _begin_too_early),
-    "orders outlast their time": lambda: setattr(translation, "_attributes", _last_longer),
+    "orders outlast their time": lambda: setattr(typed_commands, "_attributes", _last_longer),
     "nothing is committed after a restart": _commit_nothing_after_a_restart,
 }
 

@@ -34,7 +34,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.accounts import pack_limits
 from matchengine.venue.server.instrument_rules import pack_rules
 from matchengine.venue.server.market_data import add_levels
-from matchengine.venue.server.translation import Translator, wire_order
+from matchengine.venue.server.translation import add_answer, wire_order
+from matchengine.venue.typed_commands import pack_commands
 
 SYMBOL = "ACME"
 NOTHING = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
@@ -53,9 +54,6 @@ class Exchange:
         monkeypatch.setattr(
             "matchengine.tools.chaos.traders.time", SimpleNamespace(time_ns=lambda: self.now, monotonic=time.monotonic)
         )
-        monkeypatch.setattr("matchengine.venue.server.translation.engine_of", lambda _: self.engine)
-        monkeypatch.setattr("matchengine.venue.server.translation.level_of", lambda _: self.engine.level)
-        self._translator = Translator(None)
         for number, symbol in enumerate(("OTHER", SYMBOL), 1):
             definition = Instrument(number, symbol, 2, 0, 1, 1).pack()
             self.engine.execute(BATCH_HEADER.pack(VERSION, KIND_INSTRUMENT, 0, 1) + definition, 0)
@@ -70,13 +68,14 @@ class Exchange:
 
     def _rows(self, answer):
         response = pb.SubmitResponse(index=1)
-        self._translator.add_reports(response, b"".join(answer)[ANSWER_HEADER.size :])
+        add_answer(response, b"".join(answer)[ANSWER_HEADER.size :], self.engine)
         return answer_of(response).reported
 
     def call(self, call):
         self.reports = ()
         if isinstance(call, Submit):
-            return self._execute(self._translator.pack([command.message(SYMBOL) for command in call.commands]))
+            commands = [command.message(SYMBOL) for command in call.commands]
+            return self._execute(pack_commands(commands, self.engine.find_instrument, self.engine.level))
         instrument = self.engine.find_instrument(SYMBOL)
         if isinstance(call, Setting | Expiry):
             self._execute(_settings(instrument, call) if isinstance(call, Setting) else NOTHING)

@@ -11,7 +11,8 @@ from matchengine.exchange.layout import COMMAND
 from matchengine.replication.admission.caller import CALLER
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY
-from matchengine.venue.server.gateway_sessions import ordered_changes, require_gateway
+from matchengine.venue.server.gateway_sessions import require_gateway
+from matchengine.venue.typed_commands import _ordered_changes
 
 CLAIM, STORE = pb.SESSION_ACTION_CLAIM, pb.SESSION_ACTION_STORE
 
@@ -71,7 +72,7 @@ async def test_what_is_not_valid_is_refused(trading):
 
 def test_the_commands_of_a_session_are_counted_in_records():
     commands = [order("a"), order("b", session=pb.GatewaySession(name="X/ALICE"), session_commands=2), order("c")]
-    ((first, count, _),) = ordered_changes(commands, [bytes(COMMAND.size * records) for records in (2, 1, 2)])
+    ((first, count, _),) = _ordered_changes(commands, [bytes(COMMAND.size * records) for records in (2, 1, 2)])
     assert (first, count) == (2, 3)
 
 

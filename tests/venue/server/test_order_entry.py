@@ -583,6 +583,6 @@ async def read_all(call):
 
 async def test_too_many_commands_are_refused_before_any_is_read(trading, failing, monkeypatch):
     async with trading() as trader:
-        monkeypatch.delattr(translation.Translator, "pack")
+        monkeypatch.delattr(order_entry, "pack_commands")
         request = pb.SubmitRequest(session_id=trader.session, sequence=2, commands=[pb.Command()] * (MAX_COMMANDS + 1))
         assert (await failing(trader.stub.Submit(request), INVALID))[0].startswith(f"commands: {TOO_LARGE} bytes")

@@ -30,6 +30,7 @@ from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
+from matchengine.venue.client.gateway_client import GatewayClient
 
 logger = logging.getLogger(__name__)
 
@@ -149,7 +150,7 @@ class FixGateway:
     @contextlib.asynccontextmanager
     async def _exchange(self) -> AsyncIterator[ExchangeClient]:
         nodes, tls = self._config.nodes, self._config.tls
-        async with ExchangeClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
+        async with GatewayClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
             # Only from now on: without a cluster, the log says why every few seconds.
             exchange.timeout_s = _TIMEOUT_S
             yield exchange

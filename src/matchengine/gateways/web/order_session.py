@@ -13,6 +13,7 @@ from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
 from matchengine.venue.client.exchange import ExchangeClient, KeyedBatch
+from matchengine.venue.client.gateway_client import GatewayClient
 
 logger = logging.getLogger(__name__)
 
@@ -96,7 +97,7 @@ class OrderSession:
                 logger.warning("the session for orders has ended, and another one is opened")
                 await self.close()
             if self._client is None:
-                client = ExchangeClient(
+                client = GatewayClient(
                     self._addresses, tls=self._tls, name="web", timeout_s=TIMEOUT_S, cluster=self._cluster
                 )
                 self._client = await client.__aenter__()

@@ -43,8 +43,17 @@ class KeyedBatch:
     key: pb.IdempotencyKey
 
 
+@dataclass(frozen=True, slots=True)
+class GatewayBatch:
+    """A batch as :class:`matchengine.venue.client.gateway_client.GatewayClient` sends it, packed by ``listing``."""
+
+    orders: bytes | Sequence[pb.Command]
+    key: pb.IdempotencyKey | None
+    listing: pb.KnownListing
+
+
 #: A packed batch (see docs/layout.md), or commands with decimal strings.
-Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch
+Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch
 
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
@@ -78,8 +87,10 @@ class OrderWire:
         self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
     ) -> pb.SubmitRequest:
         """See :class:`matchengine.replication.client.session.Wire`."""
-        key = None
-        if isinstance(command, KeyedBatch):
+        key = listing = None
+        if isinstance(command, GatewayBatch):
+            key, listing, command = command.key, command.listing, command.orders
+        elif isinstance(command, KeyedBatch):
             key, command = command.key, command.commands
         packed, commands = (command, ()) if isinstance(command, bytes) else (b"", command)
         return pb.SubmitRequest(
@@ -92,6 +103,7 @@ class OrderWire:
             position=position,
             brief=self._brief,
             key=key,
+            listing=listing,
         )
 
     def size(self, response: pb.SubmitResponse) -> int:
@@ -502,6 +514,8 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
 
 def _check_batch(command: Batch) -> None:
     """Check before assigning a sequence: a command that cannot be sent would block all later ones."""
+    if isinstance(command, GatewayBatch):
+        return  # what it was made of has been checked
     if isinstance(command, bytes):
         if len(command) > MAX_BATCH_BYTES:
             raise RefusedError(f"packed: {len(command)} bytes are above {MAX_BATCH_BYTES}; split the batch")

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
@@ -73,9 +73,14 @@ class _Batch:
         self.commands = [command for caller in callers for command in caller.commands]
         #: The position of the first caller's first command.
         self._start = 0
+        #: Whether nothing was executed, because a gateway has packed it by an earlier listing.
+        self.is_outdated = False
 
     def take(self, response: pb.SubmitResponse) -> None:
         """Take the next slice of the answer, and complete every caller that has all of its reports."""
+        if response.outdated:
+            self.is_outdated = True
+            return
         callers, start, reports = self.callers, self._start, response.reports
         caller = callers[0]
         end = start + len(caller.commands)
@@ -169,11 +174,18 @@ class Gathering:
 
     async def _execute(self, batch: _Batch) -> None:
         try:
-            await (await self._session.submit(batch.commands, batch.take, keeps=False))
+            await self._submit(batch.commands, batch.take)
         except MatchEngineError as error:
             batch.fail(error)
+        if batch.is_outdated:
+            self._waiting.extendleft(reversed(batch.callers))
+            self._needed += sum(caller.room for caller in batch.callers)
         del self._in_flight[batch]
         self._send_soon()
+
+    async def _submit(self, commands: Any, take: Callable[[pb.SubmitResponse], None]) -> pb.SubmitResponse:
+        """Have a batch executed; ``take`` gets each slice of its answer, and the last one is returned."""
+        return await (await self._session.submit(commands, take, keeps=False))
 
     # --- time limits -----------------------------------------------------------------------
 

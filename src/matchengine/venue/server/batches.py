@@ -6,8 +6,18 @@ import time
 from collections.abc import Callable
 
 from matchengine.errors import BusyError
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, batch_header
-from matchengine.exchange.layout import KIND_ORDERS, MAX_BATCH_BYTES, VERSION, few_orders
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, batch_header, command_types
+from matchengine.exchange.grants import unpack_traders
+from matchengine.exchange.layout import (
+    KIND_ORDERS,
+    KIND_SESSION_ORDERS,
+    KIND_TEXT_ORDERS,
+    KIND_TRADERS,
+    MAX_BATCH_BYTES,
+    VERSION,
+    few_orders,
+)
+from matchengine.exchange.types import CommandType
 from matchengine.replication.admission.quotas import ClientRate
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -37,6 +47,21 @@ def check_orders(batch: bytes) -> int:
             f"and {count} commands of {COMMAND_BYTES}"
         )
     return count
+
+
+def check_gateway_orders(batch: bytes) -> int:
+    """As :func:`check_orders`, for any kind with orders.  The exchange itself checks what follows their records."""
+    check_size("packed", len(batch))
+    try:
+        orders = unpack_traders(batch)[1] if batch_header(batch).kind == KIND_TRADERS else batch
+        header = batch_header(orders)
+    except ValueError as error:
+        raise InvalidArgumentError(f"packed: {error}") from None
+    check_layout(batch)
+    if header.kind not in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS):
+        raise InvalidArgumentError(f"packed: kind {header.kind} is not that of a batch of orders")
+    types = command_types(orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + header.count * COMMAND_BYTES])
+    return len(types) - types.count(CommandType.TERMS)
 
 
 def check_layout(command: bytes) -> None:

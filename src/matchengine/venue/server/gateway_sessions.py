@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from itertools import accumulate
-from typing import Final
+from collections.abc import Iterable
 
 from matchengine.errors import ForbiddenError
-from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.gateway_sessions import (
-    MAX_NAME_BYTES,
     SCHEDULED_SESSIONS,
     GatewaySession,
-    OrderedChange,
-    SessionAction,
-    SessionChange,
-    is_session_name,
     pack_changes,
     read_answer,
 )
@@ -24,8 +16,7 @@ from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_size
-
-_ACTIONS: Final = frozenset(SessionAction)
+from matchengine.venue.typed_commands import session_change
 
 
 def require_gateway() -> None:
@@ -48,40 +39,10 @@ def pack_request(request: pb.ChangeGatewaySessionsRequest) -> bytes:
     """The batch that does what is asked for; raises InvalidArgumentError for what is not valid."""
     if not request.changes:
         raise InvalidArgumentError("changes: empty")
-    changes = [_change(each.action, each.session) for each in request.changes]
+    changes = [session_change(each.action, each.session) for each in request.changes]
     batch = pack_changes(changes)
     check_size("changes", len(batch))
     return batch
-
-
-def ordered_changes(commands: Sequence[pb.Command], records: Sequence[bytes]) -> list[OrderedChange]:
-    """The changes that stand at commands, each of which has its ``records``; raises InvalidArgumentError."""
-    found: list[OrderedChange] = []
-    starts, free = [0, *accumulate(map(len, records))], 0
-    for position in [place for place, command in enumerate(commands) if command.HasField("session")]:
-        command = commands[position]
-        if position < free:
-            raise InvalidArgumentError(f"session: command {position} belongs to that of an earlier command")
-        free = position + command.session_commands
-        if free > len(commands):
-            # The others would be executed even if another gateway has the session.
-            raise InvalidArgumentError(
-                f"session_commands: {command.session_commands} are more than the {len(commands) - position} left"
-            )
-        first, end = starts[position] // COMMAND_BYTES, starts[free] // COMMAND_BYTES
-        found.append((first, end - first, _change(SessionAction.STORE, command.session)))
-    return found
-
-
-def _change(action: int, session: pb.GatewaySession) -> SessionChange:
-    if action not in _ACTIONS:
-        raise InvalidArgumentError(f"action: {action} is not one of 1, 2 and 3")
-    if not is_session_name(session.name):
-        raise InvalidArgumentError(
-            f"name: {session.name[:MAX_NAME_BYTES]!r} is not 1 to {MAX_NAME_BYTES} printable ASCII characters"
-        )
-    numbers = (session.epoch, session.next_in, session.next_out, session.answered, session.reported)
-    return SessionChange(SessionAction(action), session.name, GatewaySession(*numbers, session.began, session.cluster))
 
 
 def wire_sessions(sessions: Iterable[tuple[str, GatewaySession]]) -> list[pb.GatewaySession]:

@@ -1,6 +1,10 @@
 """The OrderEntry service: batches of orders, packed or typed, and new instruments.
 
 Packed batches are passed on without a look at their orders, so that the leader spends no time per order here.
+
+A gateway says by which listing it has packed a batch.  If the leader knows a later one, the batch is not executed: it
+would be rejected for an instrument that is new or has changed.  Its sequence goes to a batch without effect, whose
+answer tells every later leader the same.
 """
 
 from __future__ import annotations
@@ -8,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
 import grpc
 import msgspec
@@ -20,9 +24,11 @@ from matchengine.exchange.codec import (
     COMMAND_BYTES,
     REPORT_BYTES,
     answer_header,
+    pack_batch,
     unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.layout import KIND_SESSIONS
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -40,15 +46,17 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
-from matchengine.venue.server.batches import OrderRate, check_orders, check_size
+from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
 from matchengine.venue.server.instrument_rules import instrument_answer, pack_instrument, pack_rules
+from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
-from matchengine.venue.server.node_exchange import end_orders, engine_of
+from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.translation import REPORTS_AT_ONCE, Translator, brief, require_reports
+from matchengine.venue.server.translation import REPORTS_AT_ONCE, add_answer, brief, require_reports
 from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
@@ -59,6 +67,10 @@ SERVICE: Final = "matchengine.v1.OrderEntry"
 
 #: Typed reports in one response.  Each response costs node and client as much as the translation of 50 reports.
 REPORTS_PER_SLICE: Final = 1024
+#: Of a listing in one response; they take about a millisecond.
+_INSTRUMENTS_AT_ONCE: Final = 256
+#: It changes no session of a gateway, and so does nothing.  Its answer differs from that to any orders.
+_OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
 
 _NewerRule: TypeAlias = Literal[
     "price_steps", "anonymous", "top_order", "cancel_beyond_band", "static_band", "reference_price"
@@ -84,7 +96,6 @@ class _Batches:
         self._node = node
         self._requests = requests
         self._rate = rate
-        self._translator = Translator(node)
         self._caught_up = _CaughtUp(node)
 
     async def propose(self, request: pb.SubmitRequest) -> PendingOutcome:
@@ -95,8 +106,15 @@ class _Batches:
             packed = await self._pack(request)
         elif request.commands:
             raise InvalidArgumentError("packed: given together with commands; a request has exactly one of the two")
-        else:
+        elif not request.HasField("listing"):
             count = check_orders(packed)
+        else:
+            count = check_gateway_orders(packed)
+            await require_level(self._node, "batches that gateways pack", machine=PACKING_GATEWAYS)
+            await self.caught_up()
+            if self._knows_later_listing(request.listing):
+                # Without the key, which has to stay free for the batch that is packed again.
+                return await self._requests.propose(request, _OUTDATED)
         delay_s = self._rate.take(request.session_id, count)
         if delay_s > 0:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
@@ -117,13 +135,31 @@ class _Batches:
         check_size("commands", BATCH_HEADER_BYTES + len(request.commands) * COMMAND_BYTES)
         # A list, because each pass over a repeated field makes new objects for its messages.
         commands = request.commands[:]
-        has_sessions = any(command.HasField("session") for command in commands)
-        if has_sessions:
+        if sessions := [command.session for command in commands if command.HasField("session")]:
             require_gateway()
-            what, level = needed_level(command.session for command in commands if command.HasField("session"))
+            what, level = needed_level(sessions)
             await require_level(self._node, what, machine=level)
         await self.caught_up()
-        return self._translator.pack(commands, has_sessions=has_sessions, has_key=request.HasField("key"))
+        find = engine_of(self._node).find_instrument
+        packed = pack_commands(commands, find, level_of(self._node), has_key=request.HasField("key"))
+        check_size("commands", len(packed))
+        return packed
+
+    def _knows_later_listing(self, known: pb.KnownListing) -> bool:
+        """Instruments are only ever added, also by a change, so their number tells."""
+        has_more = engine_of(self._node).instrument(known.instruments + 1) is not None
+        return has_more or known.level < level_of(self._node)
+
+    def _typed_response(self, request: pb.SubmitRequest, reply: SessionAnswer, **part: Any) -> pb.SubmitResponse:
+        """A response without its reports yet, with what its client lacks of the listing."""
+        response, known = _response(request, reply, **part), request.listing
+        if request.HasField("listing") and self._knows_later_listing(known):
+            engine, level = engine_of(self._node), level_of(self._node)
+            if level >= PACKING_GATEWAYS:
+                lacking = engine.instruments[known.instruments : known.instruments + _INSTRUMENTS_AT_ONCE]
+                response.listing.level = level
+                response.listing.instruments.extend(wire_instrument(engine, each) for each in lacking)
+        return response
 
     async def caught_up(self) -> None:
         """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead."""
@@ -131,9 +167,12 @@ class _Batches:
 
     async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
         reply = decode_answer(outcome.result)
-        if request.packed or reply.status is not SESSION_OK:
+        if _wants_packed(request) or reply.status is not SESSION_OK:
             for data, position, more in slices(request, reply):
                 yield _response(request, reply, packed=data, position=position, more=more)
+            return
+        if _was_outdated(request, reply):
+            yield self._typed_response(request, reply, outdated=True)
             return
         require_reports(request.sequence, reply.payload)
         if request.brief:
@@ -141,7 +180,7 @@ class _Batches:
         for data, position, more in slices(
             request, reply, header=ANSWER_HEADER_BYTES, unit=REPORT_BYTES, size=REPORTS_PER_SLICE
         ):
-            response = _response(request, reply, position=position, more=more)
+            response = self._typed_response(request, reply, position=position, more=more)
             await self._add_reports(response, data)
             yield response
 
@@ -150,11 +189,13 @@ class _Batches:
         if reply.status is not SESSION_OK:
             return _response(request, reply)
         require_fits(request.sequence, size_of(reply.payload), limit)
-        if request.packed:
+        if _wants_packed(request):
             response = _response(request, reply, packed=whole(reply.payload))
+        elif _was_outdated(request, reply):
+            response = self._typed_response(request, reply, outdated=True)
         else:
             require_reports(request.sequence, reply.payload)
-            response = _response(request, reply)
+            response = self._typed_response(request, reply)
             await self._add_reports(response, behind(reply.payload, ANSWER_HEADER_BYTES))
         require_fits(request.sequence, response.ByteSize(), limit)
         return response
@@ -163,20 +204,21 @@ class _Batches:
         for data in pieces(reports, REPORTS_AT_ONCE * REPORT_BYTES):
             if response.reports:
                 await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
-            self._translator.add_reports(response, data)
+            add_answer(response, data, engine_of(self._node))
 
 
-def _response(
-    request: pb.SubmitRequest, reply: SessionAnswer, *, packed: bytes = b"", position: int = 0, more: bool = False
-) -> pb.SubmitResponse:
+def _wants_packed(request: pb.SubmitRequest) -> bool:
+    return not request.HasField("listing") and bool(request.packed)
+
+
+def _was_outdated(request: pb.SubmitRequest, reply: SessionAnswer) -> bool:
+    """Whether this is the answer to _OUTDATED, which this leader or an earlier one has proposed."""
+    return request.HasField("listing") and answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).kind == KIND_SESSIONS
+
+
+def _response(request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) -> pb.SubmitResponse:
     response = pb.SubmitResponse(
-        sequence=request.sequence,
-        status=wire_status(reply.status),
-        index=reply.value,
-        place=reply.place,
-        packed=packed,
-        position=position,
-        more=more,
+        sequence=request.sequence, status=wire_status(reply.status), index=reply.value, place=reply.place, **fields
     )
     if reply.status is SESSION_OK:
         response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time

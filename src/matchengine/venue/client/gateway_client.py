@@ -1,0 +1,75 @@
+"""The client of a gateway, which packs its commands itself, so that the leader spends no time on each.
+
+Rules of this file.  The client learns instruments and level from the leader's responses.  Until it has, and with nodes
+that tell none, the leader packs.  The leader does not execute a batch that was packed by an outdated listing; it is
+packed and sent again, unless its caller has given up.  So answers are those that the commands themselves would get.  A
+later call may overtake it: who needs an order between two calls waits for the first, as both gateways do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from matchengine.exchange.instruments import Instrument
+from matchengine.replication.client.session import ClientSession
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import Batch, ExchangeClient, GatewayBatch, KeyedBatch
+from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.gathering import Gathering
+from matchengine.venue.typed_commands import pack_commands
+
+
+class GatewayClient(ExchangeClient):
+    """An ExchangeClient that packs what :meth:`send` gets, and the KeyedBatch that :meth:`apply` gets."""
+
+    def __init__(self, addresses: str | Sequence[str], **options: Any) -> None:
+        super().__init__(addresses, **options)
+        self._listing = _Listing()
+        self._gathering = _PackingGathering(self.session, self._listing)
+
+    async def apply(self, command: Batch) -> pb.SubmitResponse:
+        """See :meth:`ExchangeClient.apply`."""
+        if not isinstance(command, KeyedBatch):
+            return await super().apply(command)
+        self.check(command)
+        while True:
+            response = await super().apply(self._listing.pack(command.commands, command.key))
+            self._listing.learn(response)
+            if not response.outdated:
+                return response
+
+
+class _Listing:
+    """What the leader has told of the instruments and the level."""
+
+    def __init__(self) -> None:
+        self._level = 0
+        self._count = 0
+        self._by_symbol: dict[str, Instrument] = {}
+
+    def pack(self, commands: Sequence[pb.Command], key: pb.IdempotencyKey | None = None) -> GatewayBatch:
+        known = pb.KnownListing(level=self._level, instruments=self._count)
+        if not self._level:
+            return GatewayBatch(commands, key, known)
+        packed = pack_commands(commands, self._by_symbol.get, self._level, has_key=key is not None)
+        return GatewayBatch(packed, key, known)
+
+    def learn(self, response: pb.SubmitResponse) -> None:
+        self._level = max(self._level, response.listing.level)
+        for each in response.listing.instruments:
+            # The response to another batch may have told of it, and of the one that has its symbol now.
+            if each.instrument == self._count + 1:
+                self._by_symbol[each.symbol] = instrument_of(each)
+                self._count += 1
+
+
+class _PackingGathering(Gathering):
+    def __init__(self, session: ClientSession[Any, pb.SubmitResponse], listing: _Listing) -> None:
+        super().__init__(session)
+        self._listing = listing
+
+    async def _submit(self, commands: Any, take: Callable[[pb.SubmitResponse], None]) -> pb.SubmitResponse:
+        response = await super()._submit(self._listing.pack(commands), take)
+        self._listing.learn(response)
+        return response

@@ -1,0 +1,152 @@
+"""Batches that gateways pack themselves: they get the answers that the commands would get, whatever is listed when."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import asynccontextmanager
+
+import grpc
+import pytest
+
+from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.grants import pack_grants, pack_traders
+from matchengine.exchange.layout import KIND_RULES
+from matchengine.replication.contracts.levels import Levels
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client.exchange import BUY, ExchangeClient, KeyedBatch
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.server import exchange_services, order_entry
+from matchengine.venue.typed_commands import pack_commands
+
+
+def order(name, price="1.00", symbol="ACME"):
+    terms = {"side": BUY, "ord_type": pb.ORD_TYPE_LIMIT, "time_in_force": pb.TIME_IN_FORCE_GTC, "quantity": "1"}
+    return pb.Command(account=1, new_order=pb.NewOrder(text_id=name, symbol=symbol, price=price, **terms))
+
+
+def told(reports):
+    return [(report.text_id, report.reason or report.price) for report in reports]
+
+
+@pytest.fixture
+def packed_by_leader(monkeypatch):
+    """The commands that the leader has packed."""
+    seen = []
+
+    def pack(commands, *more, **options):
+        seen.extend(commands)
+        return pack_commands(commands, *more, **options)
+
+    monkeypatch.setattr(order_entry, "pack_commands", pack)
+    return seen
+
+
+@pytest.fixture
+def venue(serving, exchange_node):
+    """``async with venue() as (operator, gateway, stub)``; ACME has a tick of 0.05, and the gateway knows it."""
+
+    @asynccontextmanager
+    async def start(levels=None):
+        exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
+        async with serving(exchange_node, exchange_services) as channel:
+            here = [exchange_node.served_at]
+            async with ExchangeClient(here) as operator, GatewayClient(here) as gateway:
+                await operator.add_instrument("ACME", "0.05", "1")
+                await gateway.send([order("first", "0")])
+                yield operator, gateway, OrderEntryStub(channel)
+
+    return start
+
+
+async def test_the_leader_packs_only_the_first_batch(venue, packed_by_leader):
+    async with venue() as (_, gateway, _):
+        reports = await gateway.send([order("a"), order("b", "1.01"), order("c", symbol="NONE"), order("a")])
+    assert told(reports) == [
+        ("a", "1.00"), ("b", "PRICE_OFF_TICK"), ("c", "UNKNOWN_INSTRUMENT"), ("a", "DUPLICATE_CL_ORD_ID")
+    ]  # fmt: skip
+    assert packed_by_leader == [order("first", "0")]
+
+
+async def test_below_its_level_the_leader_packs_and_after_an_upgrade_the_gateway(
+    venue, exchange_node, packed_by_leader
+):
+    async with venue(Levels(3, 6)) as (_, gateway, _):
+        await gateway.send([order("a")])
+        exchange_node.machine.levels = exchange_node.machine.newest_levels
+        await gateway.send([order("b")])
+        assert told(await gateway.send([order("c")])) == [("c", "1.00")]
+    assert [command.new_order.text_id for command in packed_by_leader] == ["first", "a", "b"]
+
+
+async def test_new_and_changed_instruments_cost_no_rejection(venue, packed_by_leader, monkeypatch):
+    monkeypatch.setattr(order_entry, "_INSTRUMENTS_AT_ONCE", 1)
+    async with venue() as (operator, gateway, _):
+        await operator.change_instrument("ACME", "0.01")
+        await operator.add_instrument("NEW", "1", "1")
+        commands = [order("a"), order("b", "1.01"), order("c", "7", "NEW")]
+        answers = await asyncio.gather(*(gateway.send([command]) for command in commands))
+        assert [told(reports) for reports in answers] == [[("a", "1.00")], [("b", "1.01")], [("c", "7")]]
+        await operator.cancel_all()
+        await operator.delist_instrument("NEW")
+        assert told(await gateway.send([order("d", "7", "NEW")])) == [("d", "INSTRUMENT_DELISTED")]
+        await operator.add_instrument("NEW", "0.5", "1")
+        assert told(await gateway.send([order("e", "7", "NEW")])) == [("e", "7.0")]
+    assert len(packed_by_leader) == 2
+
+
+async def test_a_change_that_overtakes_a_batch_rejects_it_rather_than_read_it_in_other_ticks(
+    venue, exchange_node, monkeypatch
+):
+    has_passed = asyncio.Event()
+    async with venue() as (operator, gateway, _):
+        exchange_node.engine.hold = True
+        changing = asyncio.create_task(operator.change_instrument("ACME", "0.01"))
+        await exchange_node.engine.wait_held(1)
+        monkeypatch.setattr(order_entry.OrderRate, "take", lambda *_: has_passed.set() or 0)
+        sending = asyncio.create_task(gateway.send([order("a")]))
+        await has_passed.wait()
+        exchange_node.engine.hold = False
+        exchange_node.engine.release()
+        await changing
+        assert told(await sending) == [("a", "INSTRUMENT_DELISTED")]
+
+
+async def test_an_outdated_batch_leaves_its_key_free(venue):
+    key = pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns())
+    async with venue() as (operator, gateway, _):
+        await operator.change_instrument("ACME", "0.01")
+        first = await gateway.apply(KeyedBatch([order("a", "1.01")], key))
+        assert told(first.reports) == [("a", "1.01")]
+        await operator.add_instrument("NEW", "1", "1")
+        for commands in ([order("a", "1.01")], []):
+            assert (await gateway.apply(KeyedBatch(commands, key))).reports == first.reports
+
+
+async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(venue, exchange_node):
+    async with venue() as (operator, gateway, stub):
+        engine, level = exchange_node.machine.inner.engine, exchange_node.machine.levels.machine
+        request = pb.SubmitRequest(session_id=gateway.session.session_id, sequence=2)
+        request.packed = pack_commands([order("a")], engine.find_instrument, level)
+        request.listing.level, request.listing.instruments = level, 1
+        first = await stub.Submit(request)
+        await operator.add_instrument("NEW", "1", "1")
+        again = await stub.Submit(request)
+        assert (again.outdated, told(again.reports), again.index) == (False, [("a", "1.00")], first.index)
+        request.sequence = 3
+        outdated = await stub.Submit(request)
+        assert (outdated.outdated, told(outdated.reports), len(outdated.listing.instruments)) == (True, [], 1)
+        request.listing.instruments = 2
+        assert (await stub.Submit(request)).outdated
+
+
+@pytest.mark.parametrize(
+    "batch",
+    [b"\x01", pack_batch(b"", KIND_RULES), pack_grants("t", [], is_grant=True), pack_traders([], pack_batch(b"", 3))],
+)
+async def test_nothing_but_orders_comes_this_way(venue, failing, batch):
+    async with venue() as (_, gateway, stub):
+        listing = pb.KnownListing(level=7, instruments=1)
+        request = pb.SubmitRequest(session_id=gateway.session.session_id, sequence=2, packed=batch, listing=listing)
+        assert (await failing(stub.Submit(request), grpc.StatusCode.INVALID_ARGUMENT))[0].startswith("packed: ")
