@@ -93,6 +93,8 @@ class Guard:
         self._limits = limits
         self._calls = calls
         self._services: set[str] = set()
+        #: The calls that wait for their request and have no timer yet, with their deadlines.
+        self._untimed: dict[asyncio.Timeout, float] = {}
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
         """The same service, with the check before each of its methods."""
@@ -141,13 +143,28 @@ class Guard:
         if call.request is not None:
             return
         code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
+        limit = asyncio.timeout(None)
+        self._untimed[limit] = asyncio.get_running_loop().time() + _REQUEST_S
         try:
-            async with asyncio.timeout(_REQUEST_S):
+            async with limit:
                 call.request = await call.context.read()
         except TimeoutError:
             code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
+        finally:
+            self._untimed.pop(limit, None)
         if call.request is None or call.request is grpc.aio.EOF:
             await call.context.abort(code, text)
+
+    async def enforce_deadlines(self) -> None:
+        """Start the timers of the calls that still wait for their request, until cancelled.
+
+        Nearly all requests are there at once, and a timer for each would be the dearest part of this check.
+        """
+        while True:
+            await asyncio.sleep(_REQUEST_S / 2)
+            while self._untimed:
+                limit, deadline_s = self._untimed.popitem()
+                limit.reschedule(deadline_s)
 
     async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
         """End the call if the role of its caller does not suffice."""

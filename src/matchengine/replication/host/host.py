@@ -117,6 +117,7 @@ class Host:
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
         guard = Guard(identify, admission.calls, admission.connections.calls, observe, expiring)
+        self.run_until_stopped(guard.enforce_deadlines())
         services = services_of(self._server, guard)
         group.backend.add_to(services)
         self._add_services(services)
