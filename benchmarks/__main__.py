@@ -14,7 +14,7 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, engines, gateways, go_nodes, journal, recovery, single_orders
+from benchmarks import batches, engines, etcd, gateways, go_nodes, journal, recovery, single_orders
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
 from benchmarks.pages import Samples, headlines, rewrite, table
@@ -28,7 +28,9 @@ PARTS = {
     "drop_copy": batches.drop_copy,
     "journal": journal.large_journal,
     "engine": engines.speed,
+    "exchange_core": engines.exchange_core,
     "single": single_orders.clients,
+    "etcd": etcd.single_writes,
     "fix": gateways.fix,
     "web": gateways.web,
     "failover": recovery.failover,
@@ -36,7 +38,7 @@ PARTS = {
     "go": go_nodes.word_trackers,
 }
 #: These take too long for every round.
-_ONCE = ("drop_copy", "journal")
+_ONCE = ("drop_copy", "journal", "exchange_core")
 LIMIT_S = 450
 #: A round begins only if it would end within the limit even if it took so many times as long as the last one.
 _MARGIN = 1.25

@@ -7,19 +7,18 @@ import json
 import os
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import Iterator
 from itertools import cycle, islice
 from subprocess import PIPE, Popen
 from unittest.mock import patch
 
 from benchmarks import flow
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
 from benchmarks.flow import BATCH, ONE_ACCOUNT, ROOT, VENUE, engine_after
 from benchmarks.pages import Figures
-from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.local import ClusterEngine
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
-from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.replication.client.client import Client
 
 
 async def cluster(plan: Plan) -> Rows:
@@ -40,31 +39,13 @@ async def cluster(plan: Plan) -> Rows:
     yield "one account, HashiCorp backend", result
 
 
-@asynccontextmanager
-async def _prepared(name: str, **options) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
-    async with running_cluster(**options) as (nodes, client):
-        if name == VENUE:
-            for symbol in map(flow.symbol_of, flow.VENUE_INSTRUMENTS):
-                if symbol != flow.SYMBOL:
-                    await client.add_instrument(symbol, "1", "1")
-                await client.set_rules(symbol, positions=True, maker_fee=flow.MAKER_FEE, taker_fee=flow.TAKER_FEE)
-            await set_up(nodes, _set_limits, flow.ACCOUNTS)
-        yield nodes, client
-
-
 async def _throughput(plan: Plan, name: str, **options) -> float:
-    async with _prepared(name, **options) as (_, client):
+    async with running_cluster(**options) as (nodes, _), batch_client(nodes, flow.settings(name)) as client:
         rate, _ = await _full_load(plan, client, plan.flow.batches[name])
     return rate
 
 
-async def _set_limits(client: ExchangeClient, account: int) -> None:
-    size = str(flow.MAX_SIZE)
-    for symbol in map(flow.symbol_of, flow.instruments_of(account)):
-        await client.set_limits(account, symbol, max_order_quantity=size, max_order_amount=size, max_position=size)
-
-
-async def _full_load(plan: Plan, client: ExchangeClient, batches: list[bytes]) -> tuple[float, int]:
+async def _full_load(plan: Plan, client: Client, batches: list[bytes]) -> tuple[float, int]:
     """Messages a second, and the number of batches with those of the warm-up."""
     endless, sent = cycle(batches), 0
 
@@ -118,7 +99,7 @@ async def drop_copy(plan: Plan) -> Rows:
 async def _followed(plan: Plan, name: str, what: str) -> tuple[float, list[bytes], Figures, Figures, float]:
     """The throughput, the batches, a subscriber's counts behind the load and in the end, and the seconds between."""
     batches = plan.flow.batches[name]
-    async with _prepared(name) as (nodes, client):
+    async with running_cluster() as (nodes, _), batch_client(nodes, flow.settings(name)) as client:
         command = (sys.executable, "-m", "benchmarks.subscriber", what, *nodes.addresses)
         # uvloop's own subprocesses fork, which gRPC's threads do not allow.
         with await asyncio.to_thread(Popen, command, cwd=ROOT, stdin=PIPE, stdout=PIPE, bufsize=0) as subscriber:

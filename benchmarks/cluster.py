@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,10 +14,11 @@ from benchmarks.releases import Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import ChildProcess, NodeProcess, node_command
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpack_report
+from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.v1.exchange_pb2 import SubmitResponse
-from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
+from matchengine.replication.client.client import Client
 from matchengine.venue.client.exchange import ExchangeClient
 
 GO_PROGRAMS = ROOT / "build" / "engine"
@@ -91,7 +91,18 @@ def _certify(directory: Path) -> Path:
     return directory
 
 
-async def submit_all(client: ExchangeClient, batches: Iterable[bytes]) -> None:
+@asynccontextmanager
+async def batch_client(cluster: LocalCluster, settings: list[bytes]) -> AsyncIterator[Client]:
+    """A client that has sent the settings, but for the first instrument, which every cluster has.
+
+    It puts batches of any kind into the log, also at earlier releases.  An ExchangeClient packs no text ids.
+    """
+    async with Client(cluster.addresses, tls=cluster.tls) as client:
+        await submit_all(client, settings[1:])
+        yield client
+
+
+async def submit_all(client: Client, batches: Iterable[bytes]) -> None:
     """Keep the client's window full, and wait for the last answer."""
     answers = deque()
     for batch in batches:
@@ -102,18 +113,8 @@ async def submit_all(client: ExchangeClient, batches: Iterable[bytes]) -> None:
         _check(await answer)
 
 
-def _check(answer: SubmitResponse) -> None:
-    if answer.status != SESSION_STATUS_OK:
-        raise RuntimeError(f"a batch was answered with the status {answer.status}")
-
-
-async def set_up(cluster: LocalCluster, step: Callable[[ExchangeClient, int], Awaitable], numbers: range) -> None:
-    """Take a step for each number.  Several clients share them, because each sends one such command at a time."""
-    remaining = iter(numbers)
-
-    async def work() -> None:
-        async with ExchangeClient(cluster.addresses) as client:
-            for number in remaining:
-                await step(client, number)
-
-    await asyncio.gather(*(work() for _ in range(16)))
+def _check(answer: bytes) -> None:
+    """A batch that is refused as a whole would cost nothing."""
+    header = answer_header(answer)
+    if header.kind == KIND_ORDERS and header.count == 1:
+        raise RuntimeError(f"a batch was answered with {unpack_report(answer, ANSWER_HEADER_BYTES)}")

@@ -33,11 +33,11 @@ def main(settings: int, *, is_recorded: bool) -> None:
                 engine.take_full_reports()
 
     execute(batches[:settings])
-    before, began = resident_bytes(), time.thread_time()
+    bytes_before, cpu_before, began = resident_bytes(), time.process_time(), time.perf_counter()
     execute(batches[settings:])
-    cost = {"cpu_s": time.thread_time() - began, "bytes": resident_bytes() - before}
+    cost = {"wall_s": time.perf_counter() - began, "cpu_s": time.process_time() - cpu_before}
     open_orders, _, trades = engine.totals()
-    print(json.dumps(cost | {"open_orders": open_orders, "trades": trades}))
+    print(json.dumps(cost | {"bytes": resident_bytes() - bytes_before, "open_orders": open_orders, "trades": trades}))
 
 
 if __name__ == "__main__":

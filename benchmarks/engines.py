@@ -1,4 +1,4 @@
-"""The matching engine alone, each time in a new process: its speed, and the memory of an order."""
+"""The matching engine alone, each time in a new process: its speed, also beside exchange-core, and its memory."""
 
 from __future__ import annotations
 
@@ -12,6 +12,10 @@ from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 
 _PASS = str(flow.ROOT / "benchmarks" / "engine_pass.py")
+_DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
+_JARS = flow.ROOT / "build" / "exchange-core"
+#: exchange-core's libraries were written for Java 8, and reach into these packages.
+_OPENED = ("java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch", "jdk.internal.misc", "jdk.internal.ref")
 
 
 async def speed(plan: Plan) -> Rows:
@@ -27,6 +31,26 @@ async def speed(plan: Plan) -> Rows:
             figures |= plan.beside.compared(figures["messages/s"], messages / theirs["cpu_s"])
         recorded = await _engine_pass(THIS, settings, batches, "--recorded")
         yield name, figures | {"recorded, as in a node": messages / recorded["cpu_s"]}
+
+
+async def exchange_core(plan: Plan) -> Rows:
+    """The flow of a venue through both engines."""
+    if not any(_JARS.glob("*.jar")):
+        yield "exchange-core", "needs `make exchange-core`"
+        return
+    batches = plan.flow.batches[flow.VENUE]
+    ours = await _engine_pass(THIS, flow.settings(flow.VENUE), batches)
+    java = ["java", *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in _OPENED), "-cp", f"{_JARS}/*"]
+    theirs = await _fed([*java, _DRIVER], batches)
+    for name, cost in ((THIS.name, ours | {"messages": len(batches) * flow.BATCH}), ("exchange-core", theirs)):
+        rates = {"messages/s": cost["messages"] / cost["wall_s"], "per CPU second": cost["messages"] / cost["cpu_s"]}
+        yield name, rates | {"trades": cost["trades"]}
+
+
+async def bytes_of_an_order(batches: list[bytes]) -> float:
+    """By how much the resident size of a process grows for each order of a large book."""
+    cost = await _engine_pass(THIS, flow.listings(flow.BOOK_INSTRUMENTS), batches)
+    return cost["bytes"] / cost["open_orders"]
 
 
 async def _engine_pass(release: Release, settings: list[bytes], batches: list[bytes], *flags: str) -> Figures:

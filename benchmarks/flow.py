@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from matchengine.exchange import codec
 from matchengine.exchange.client_ids import number_of, pack_text
 from matchengine.exchange.codec import Attributes, CommandRecord, CommandType, OrderFlag, OrdType, Side, TimeInForce
-from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS
+from matchengine.exchange.layout import KIND_RULES, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Limit, Rule, SelfTrade
 from matchengine.tools.replay.flash import load_flash
@@ -30,7 +30,7 @@ ACCOUNTS = range(1, 1_001)
 VENUE_INSTRUMENTS = range(1, 17)
 BOOK_INSTRUMENTS = range(1, 1_001)
 #: A venue's fees in millionths, and its limits: each order is checked against them, but none reaches them.
-MAKER_FEE, TAKER_FEE, MAX_SIZE = 100, 300, 10**12
+_MAKER_FEE, _TAKER_FEE, _MAX_SIZE = 100, 300, 10**12
 
 #: Of so many orders of a venue that may rest, one is a stop order and one an iceberg.
 _SPECIAL = 50
@@ -103,7 +103,7 @@ def _flow(name: str, commands: bytes) -> Flow:
     return Flow(name, {VENUE: [*venue, last], ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
 
 
-def instruments_of(account: int) -> range:
+def _instruments_of(account: int) -> range:
     """The four instruments of a venue in which an account trades."""
     return VENUE_INSTRUMENTS[account % 4 :: 4]
 
@@ -113,7 +113,7 @@ def _at_a_venue(command: CommandRecord) -> tuple[CommandRecord, str]:
     name = command.orig_cl_ord_id or command.cl_ord_id
     account, text = ACCOUNTS[name % len(ACCOUNTS)], _text(name)
     number = number_of(text)
-    instrument, kind = instruments_of(account)[number % 4], number // 4 % _SPECIAL
+    instrument, kind = _instruments_of(account)[number % 4], number // 4 % _SPECIAL
     is_stop, is_iceberg = kind == 0, kind == 1
     command = replace(command, account=account, instrument=instrument)
     if command.type != CommandType.NEW:
@@ -149,29 +149,26 @@ def single_order(account: int, name: int) -> bytes:
     return codec.pack_batch(_order(side, account=account, cl_ord_id=name, price=100, quantity=1).pack())
 
 
-def symbol_of(instrument: int) -> str:
-    return SYMBOL if instrument == 1 else f"{SYMBOL}{instrument}"
-
-
 def listings(instruments: Iterable[int]) -> list[bytes]:
-    """The batches that add the instruments to an engine alone."""
-    return [codec.pack_definition(codec.Definition(symbol_of(each).encode(), 0, 0, 1, 1)) for each in instruments]
+    """The batches that add the instruments; the first is SYMBOL."""
+    symbols = (SYMBOL if number == 1 else f"{SYMBOL}{number}" for number in instruments)
+    return [codec.pack_definition(codec.Definition(symbol.encode(), 0, 0, 1, 1)) for symbol in symbols]
 
 
 def settings(name: str) -> list[bytes]:
-    """What an engine alone needs before the batches of VENUE or ONE_ACCOUNT; nodes take it by calls only."""
+    """The instruments, rules and limits that come before the batches of VENUE or ONE_ACCOUNT."""
     if name == ONE_ACCOUNT:
         return listings([1])
-    rules = {Rule.POSITIONS: 1, Rule.MAKER_FEE: MAKER_FEE, Rule.TAKER_FEE: TAKER_FEE}
+    rules = {Rule.POSITIONS: 1, Rule.MAKER_FEE: _MAKER_FEE, Rule.TAKER_FEE: _TAKER_FEE}
     records = [
         codec.pack_setting(CommandType.SET_RULE, rule, value, instrument)
         for instrument in VENUE_INSTRUMENTS
         for rule, value in rules.items()
     ]
     records += [
-        codec.pack_setting(CommandType.SET_LIMIT, limit, MAX_SIZE, instrument, account)
+        codec.pack_setting(CommandType.SET_LIMIT, limit, _MAX_SIZE, instrument, account)
         for account in ACCOUNTS
-        for instrument in instruments_of(account)
+        for instrument in _instruments_of(account)
         for limit in (Limit.MAX_ORDER_QUANTITY, Limit.MAX_ORDER_AMOUNT, Limit.MAX_POSITION)
     ]
     return listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in _parts(records)]
@@ -181,7 +178,7 @@ def settings(name: str) -> list[bytes]:
 def large_book(orders: int) -> list[bytes]:
     """Orders at 100 prices in each instrument; bids are below all offers."""
     parts = _parts(_resting_order(name).pack() for name in range(1, orders + 1))
-    return [codec.pack_batch(b"".join(part), KIND_ORDERS) for part in parts]
+    return [codec.pack_batch(b"".join(part)) for part in parts]
 
 
 @cache

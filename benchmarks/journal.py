@@ -95,7 +95,7 @@ async def _queries(reader: ExchangeReader, orders: int, times: range) -> Figures
         (order,) = (await reader.past_orders(all_accounts=True, order_id=chance.randint(1, orders))).reports
         reader.account = order.account
         await timed("order by id", 1, reader.past_orders(order_id=order.order_id))
-        await timed("by client id", 1, reader.past_orders(cl_ord_id=order.cl_ord_id))
+        await timed("by client id", 1, reader.past_orders(cl_ord_id=order.text_id))
         await timed("unknown client id", 0, reader.past_orders(cl_ord_id=2**40 + order.order_id))
         await timed("executions", 0, reader.past_reports(executions=True, since=chance.choice(times), limit=_PAGE_ROWS))
     return {name: median(each) for name, each in samples.items()}

@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 
 from benchmarks import flow
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster, set_up, submit_all
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
+from benchmarks.engines import bytes_of_an_order
 from benchmarks.single_orders import order
 from matchengine.cluster.local import ClusterEngine
 
@@ -37,9 +38,9 @@ async def failover(plan: Plan) -> Rows:
 async def large_book(plan: Plan) -> Rows:
     """The snapshot and the restart are those of a follower."""
     batches = flow.large_book(plan.resting_orders)
-    async with running_cluster() as (cluster, client):
-        await set_up(cluster, lambda own, n: own.add_instrument(flow.symbol_of(n), "1", "1"), flow.BOOK_INSTRUMENTS[1:])
-        await submit_all(client, batches)
+    async with running_cluster() as (cluster, _):
+        async with batch_client(cluster, flow.listings(flow.BOOK_INSTRUMENTS)) as client:
+            await submit_all(client, batches)
         leader = await cluster.leader()
         follower = next(node for node in cluster.nodes if node is not leader)
         await cluster.caught_up(follower)
@@ -56,4 +57,6 @@ async def large_book(plan: Plan) -> Rows:
             "snapshot, s": snapshot_s,
             "restart, s": time.perf_counter() - began,
         }
+    figures["bytes of an order"] = await bytes_of_an_order(batches)
+    figures["with a text id"] = await bytes_of_an_order(flow.large_book_with_texts(plan.resting_orders))
     yield f"{plan.resting_orders:,} orders in {len(flow.BOOK_INSTRUMENTS):,} instruments", figures

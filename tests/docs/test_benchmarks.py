@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from benchmarks import __main__ as bench
-from benchmarks import flow, pages
+from benchmarks import flow, pages, releases
 from tests.docs.page_blocks import ROOT
 
 from matchengine.exchange.base_engine import NEWEST_LEVEL
@@ -64,19 +64,39 @@ def test_the_page_has_a_place_for_each_part_and_the_readme_has_its_figures():
     page, readme = (ROOT / "docs/performance.md").read_text(), (ROOT / "README.md").read_text()
     blocks = dict(re.findall(r"<!-- make bench: (\w+) -->(.*?)<!-- end -->", page, re.DOTALL))
     assert list(blocks) == ["conditions", *bench.PARTS]
-    for words, (part, row, _) in pages.HEADLINES.items():
-        figure = re.search(rf"\| {words} \| ([\d,.]+) ", readme)[1]
-        assert f" {figure} " in re.search(rf"\| {row} \|.*", blocks[part])[0]
+    figures = re.findall(r"\| ([\d,.]+) \S+ \|", re.search(r"bench: headlines -->(.*?)<!-- end", readme, re.DOTALL)[1])
+    assert len(figures) == len(pages.HEADLINES)
+    for part, row, _ in pages.HEADLINES.values():
+        assert set(figures) & set(re.search(rf"\| {row} \|(.*)", blocks[part])[1].split())
+
+
+@pytest.mark.parametrize(
+    ("release", "error"), [("no-such-commit", "neither a directory nor"), ("docs", "has no .venv")]
+)
+def test_a_release_that_is_none_is_refused(release, error, capsys, monkeypatch):
+    monkeypatch.chdir(ROOT)
+    with pytest.raises(SystemExit, match="2"):
+        bench.main(["engine", "--beside", release])
+    assert error in capsys.readouterr().err
+
+
+def test_a_release_runs_its_own_source(tmp_path):
+    (tmp_path / ".venv").symlink_to(sys.prefix)
+    (tmp_path / "src").mkdir()
+    (tmp_path / "src" / "matchengine.py").write_text("print('earlier')")
+    command = releases.earlier_release(str(tmp_path)).python("-c", "import matchengine")
+    assert subprocess.check_output(command, text=True) == "earlier\n"
 
 
 @pytest.mark.long
 @pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_the_parts_run():
-    """But for three, which take long to set up."""
-    parts = [part for part in bench.PARTS if part not in ("book", "go", "drop_copy")]
-    command = [sys.executable, "-m", "benchmarks", "--quick", *parts]
+    """But for those that take long to set up.  This version stands in for an earlier one."""
+    parts = [part for part in bench.PARTS if part not in ("book", "go", "drop_copy", "etcd", "exchange_core")]
+    command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
+    assert printed.count(f"| messages/s | {ROOT.name} | % of that |") == 2
     for _, row, _ in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)

@@ -1,0 +1,78 @@
+"""Single durable writes: puts to three nodes of etcd, and orders to three of ours, from the same Go client."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
+from http.client import HTTPConnection
+
+from benchmarks.cluster import Plan, Rows, running_cluster
+from benchmarks.flow import ROOT
+from benchmarks.pages import Figures
+from benchmarks.single_orders import CLIENTS, counted
+from matchengine.cluster.directories import work_directory
+from matchengine.cluster.processes import ChildProcess, free_addresses
+
+_ETCD = ROOT / "build" / "etcd" / "usr" / "bin" / "etcd"
+_WRITERS = ROOT / "build" / "etcd" / "writers"
+_TIMEOUT_S = 30
+_POLL_S = 0.05
+
+
+async def single_writes(plan: Plan) -> Rows:
+    """One cluster runs at a time, and the clients talk to its leader."""
+    if not _WRITERS.exists():
+        yield "single writes", "needs `make etcd`"
+        return
+    async with running_cluster(order_entry=True) as (cluster, _):
+        address = (await cluster.leader()).order_entry
+        ours = [await _write(plan, "order-entry", address, clients) for clients in CLIENTS]
+    async with _etcd_leader() as address:
+        theirs = [await _write(plan, "etcd", address, clients) for clients in CLIENTS]
+    for clients, orders, puts in zip(CLIENTS, ours, theirs, strict=True):
+        figures = {"orders/s": orders["per_second"], "ms, median": orders["p50_ms"]}
+        yield counted(clients), figures | {"etcd, puts/s": puts["per_second"], "etcd, ms, median": puts["p50_ms"]}
+
+
+async def _write(plan: Plan, protocol: str, address: str, clients: int) -> Figures:
+    command = [_WRITERS, f"--protocol={protocol}", f"--address={address}", f"--clients={clients}"]
+    command += [f"--warm-up={plan.warm_up_s}s", f"--duration={plan.seconds}s"]
+    done = await asyncio.to_thread(subprocess.run, command, stdout=subprocess.PIPE, check=True)
+    return json.loads(done.stdout)
+
+
+@asynccontextmanager
+async def _etcd_leader() -> AsyncIterator[str]:
+    """The address of the leader of three new nodes, which have etcd's defaults."""
+    addresses = free_addresses(3)
+    peers = {f"node{number}": f"http://{address}" for number, address in enumerate(free_addresses(3), 1)}
+    members = ",".join(f"{name}={peer}" for name, peer in peers.items())
+    with work_directory(None) as directory:
+        nodes = []
+        for (name, peer), address in zip(peers.items(), addresses, strict=True):
+            flags = [f"--name={name}", f"--data-dir={directory / name}", f"--initial-cluster={members}"]
+            flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+            flags += [f"--listen-client-urls=http://{address}", f"--advertise-client-urls=http://{address}"]
+            nodes.append(ChildProcess(name, [str(_ETCD), *flags], directory / f"{name}.log"))
+        try:
+            for node in nodes:
+                node.start()
+            async with asyncio.timeout(_TIMEOUT_S):
+                while not (leaders := [each for each in addresses if await asyncio.to_thread(_leads, each)]):
+                    if ended := [node.last_words() for node in nodes if not node.running]:
+                        raise RuntimeError(f"a node of etcd has ended: {ended[0]}")
+                    await asyncio.sleep(_POLL_S)
+            yield leaders[0]
+        finally:
+            for node in nodes:
+                node.kill()
+
+
+def _leads(address: str) -> bool:
+    with suppress(OSError), closing(HTTPConnection(address, timeout=1)) as connection:
+        connection.request("GET", "/metrics")
+        return b"\netcd_server_is_leader 1\n" in connection.getresponse().read()
+    return False
