@@ -44,9 +44,12 @@ ORDER_STATUS: Final = ord("I")
 
 _FIXED: Final = struct.Struct(REPORT.format + HEAD.format[1:])
 _REPORT_FIELDS: Final = len(ReportRecord.__struct_fields__)
-#: Where ``size`` and ``parts`` are among the fields of ``_FIXED``.
+#: Where ``size`` is among the fields of ``_FIXED``; ``parts`` follows it.
 _SIZE: Final = _REPORT_FIELDS + 5
-_PARTS: Final = _SIZE + 1
+_PARTS_AT: Final = SIZE_AT + 2
+#: The fields of ``_FIXED`` that a FullReport has, which are all but those two.
+_unpack_fields: Final = struct.Struct(_FIXED.format.replace("HB", "3x")).unpack_from
+_number: Final = int.from_bytes
 
 
 class Liquidity(IntEnum):
@@ -144,36 +147,31 @@ def _end(records: bytes | memoryview, start: int) -> int:
 
 
 def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
-    """A full report, and where it ends."""
+    """A full report, and where it ends.  What follows the known parts is left to newer readers."""
     end = _end(records, start)
-    fields = _FIXED.unpack_from(records, start)
-    parts = fields[_PARTS]
-    more = _parts(bytes(records[start + MIN_FULL_BYTES : end]), parts) if parts else ()
-    return FullReport(*fields[:_SIZE], *fields[_PARTS + 1 :], *more), end
-
-
-def _parts(rest: bytes, parts: int) -> tuple[int | None, int | None, int | None, Attributes | None, str, str]:
-    """The last fields of a full report.  What follows the known parts is left to newer readers."""
+    parts, rest = records[start + _PARTS_AT], start + MIN_FULL_BYTES
     notional = fee = position = attributes = None
-    text = orig_text = b""
-    at = 0
+    text = orig_text = ""
+    at = rest
     if parts & HAS_NOTIONAL:
-        at = AMOUNT_BYTES
-        notional = int.from_bytes(rest[:at], "little")
+        at += AMOUNT_BYTES
+        notional = _number(records[rest:at], "little")
     if parts & HAS_BOOKING:
-        fee = int.from_bytes(rest[at : at + AMOUNT_BYTES], "little")
+        fee = _number(records[at : at + AMOUNT_BYTES], "little")
         at += AMOUNT_BYTES + POSITION_BYTES
-        position = int.from_bytes(rest[at - POSITION_BYTES : at], "little", signed=True)
+        position = _number(records[at - POSITION_BYTES : at], "little", signed=True)
     if parts & HAS_ATTRIBUTES:
         at += TERMS.size
-        if at <= len(rest):
-            attributes = Attributes(*TERMS.unpack_from(rest, at - TERMS.size)[1:])
+        if at <= end:
+            attributes = Attributes(*TERMS.unpack_from(records, at - TERMS.size)[1:])
     if parts & HAS_TEXTS:
-        at += 2
-        if at <= len(rest):
-            middle = at + rest[at - 2]
-            end = middle + rest[at - 1]
-            text, orig_text, at = rest[at:middle], rest[middle:end], end
-    if at > len(rest):
-        raise ValueError(f"full reports: {len(rest)} bytes do not hold the parts {parts:#x} of a record")
-    return notional, fee, position, attributes, text.decode("ascii"), orig_text.decode("ascii")
+        first = at = at + 2
+        if at <= end:
+            length = records[first - 2]
+            at += length + records[first - 1]
+            if at <= end:
+                texts = str(records[first:at], "ascii")
+                text, orig_text = texts[:length], texts[length:]
+    if at > end:
+        raise ValueError(f"full reports: {end - rest} bytes do not hold the parts {parts:#x} of a record")
+    return FullReport(*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text), end

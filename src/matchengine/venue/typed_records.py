@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache
 from itertools import compress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -138,10 +137,6 @@ _ROW_FIELDS: Final = ReportRow.__struct_fields__
 AnyReport: TypeAlias = ReportRow | pb.Report
 
 
-#: The reports of one time have few prices and quantities.
-_decimal: Final = lru_cache(maxsize=4096)(format_units)
-
-
 def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> list[ReportRow]:
     """The reports in the ``parts`` that nodes without a journal send; LookupError if a text or a place is missing."""
     known, texts, rows = {each.number: each for each in instruments}, dict(packed.texts), []
@@ -211,15 +206,15 @@ def _decimal_id(number: int) -> str:
 def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
     tick, price_decimals = instrument.tick_size, instrument.price_decimals
     lot, quantity_decimals = instrument.lot_size, instrument.quantity_decimals
-    row.leaves_qty = _decimal(report.leaves_qty * lot, quantity_decimals)
-    row.cum_qty = _decimal(report.cum_qty * lot, quantity_decimals)
+    row.leaves_qty = format_units(report.leaves_qty * lot, quantity_decimals)
+    row.cum_qty = format_units(report.cum_qty * lot, quantity_decimals)
     if report.order_qty:
-        row.order_qty = _decimal(report.order_qty * lot, quantity_decimals)
+        row.order_qty = format_units(report.order_qty * lot, quantity_decimals)
     if report.price:
-        row.price = _decimal(report.price * tick, price_decimals)
+        row.price = format_units(report.price * tick, price_decimals)
     if report.last_qty:
-        row.last_px = _decimal(report.last_px * tick, price_decimals)
-        row.last_qty = _decimal(report.last_qty * lot, quantity_decimals)
+        row.last_px = format_units(report.last_px * tick, price_decimals)
+        row.last_qty = format_units(report.last_qty * lot, quantity_decimals)
     if report.cum_notional is not None and report.cum_qty:
         row.cum_notional = format_amount(instrument, report.cum_notional)
         row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)

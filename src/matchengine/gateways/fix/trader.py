@@ -268,8 +268,9 @@ class FixTrader:
         numbering, numbers = self.session.numbering, self._numbers()
         commands[0].session.CopyFrom(numbers)
         commands[0].session_commands = len(commands)
-        for command in commands:
-            command.trader = self._reader.trader
+        if trader := self._reader.trader:
+            for command in commands:
+                command.trader = trader
         self._reserved = min(self._reserved, numbers.next_out)
         answer = await self._exchange.send(commands)
         if any(report.reason == _NOT_GRANTED for report in answer) and not await self._log.store(numbers):
