@@ -340,3 +340,16 @@ async def test_a_drop_copy_hears_everything_and_changes_nothing(desk):
         why = "this session is read-only: it cannot send, change or cancel orders"
         assert await at.hear(6, (39, 58)) == ["0", f"8 {why}", f"9: 0 {why}", f"9: 0 {why}", f"r: {why}", "0"]
         assert [order.leaves_qty for order in await at.reader.open_orders()] == ["10"]
+
+
+async def test_orders_follow_a_change_of_the_tick_and_a_new_listing_at_once(desk):
+    async with desk() as at:
+        at.send("D", "x", {44: "50.5"})
+        assert await at.hear(1, (150, 11, 58)) == ["8 x PRICE_TOO_PRECISE"]
+        await at.exchange.change_instrument("XYZ", "0.5")
+        at.send("D", "y", {44: "50.5"})
+        at.send("G", "z", {41: "y", 44: "51.5"})
+        assert await at.hear(2, (150, 11, 44)) == ["0 y 50.5", "5 z 51.5"]
+        await at.exchange.add_instrument("NEW", "0.01", "1")
+        at.send("D", "n", {55: "NEW"})
+        assert await at.hear(1, (150, 11, 44)) == ["0 n 50.00"]
