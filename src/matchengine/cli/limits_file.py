@@ -31,7 +31,7 @@ def read_limits(path: Path, ignore: Collection[str] = ()) -> dict[int, LimitsCha
         **dict.fromkeys(("max_orders", "max_rate"), count),
         **dict.fromkeys(("max_order_quantity", "max_order_amount", "max_position"), _removable(table.decimal, "")),
     }
-    columns = {"account": table.integer(0, LAST_ACCOUNT, is_id=True), "symbol": str, **limits}
+    columns: dict[str, CellParser] = {"account": table.integer(0, LAST_ACCOUNT, is_id=True), "symbol": str, **limits}
 
     def refuse_column(name: str, _value: object, _path: object) -> None:
         # A limit that is misspelt must not pass for one that is set.

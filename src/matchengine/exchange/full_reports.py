@@ -9,7 +9,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from enum import IntEnum
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -174,4 +174,5 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
                 text, orig_text = texts[:length], texts[length:]
     if at > end:
         raise ValueError(f"full reports: {end - rest} bytes do not hold the parts {parts:#x} of a record")
-    return FullReport(*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text), end
+    fields: tuple[Any, ...] = (*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text)
+    return FullReport(*fields), end

@@ -4,10 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
-from matchengine.exchange.codec import CommandRecord, Definition, answer_header, pack_definition, unpack_listed
+from matchengine.exchange.codec import (
+    CommandRecord,
+    Definition,
+    answer_header,
+    pack_batch,
+    pack_definition,
+    pack_setting,
+    unpack_listed,
+)
 from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
 from matchengine.exchange.layout import (
     KIND_INSTRUMENT,
+    KIND_RULES,
     MAX_DECIMALS,
     MAX_SYMBOL_BYTES,
 )
@@ -25,7 +34,7 @@ from matchengine.exchange.types import (
 )
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.typed_values import AMOUNT, PRICE, QUANTITY, Text, TypedValues, settings_batch
+from matchengine.venue.server.typed_values import AMOUNT, PRICE, QUANTITY, Text, TypedValues
 from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
@@ -57,7 +66,10 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
     in_order = sorted(values.items(), key=lambda item: (item[0] == Rule.PHASE, item[0]))
     settings = [*steps, *((rule, value, 0) for rule, value in in_order)]
     last = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument.number).pack() if cancels_orders else b""
-    return settings_batch(CommandType.SET_RULE, instrument.number, 0, settings, last)
+    records = [
+        pack_setting(CommandType.SET_RULE, rule, value, instrument.number, 0, at) for rule, value, at in settings
+    ]
+    return pack_batch(b"".join(records) + last, KIND_RULES)
 
 
 def _steps(instrument: Instrument, text: str) -> list[tuple[int, int, int]]:

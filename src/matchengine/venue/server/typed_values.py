@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar
 
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting, unpack_report
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, unpack_report
 from matchengine.exchange.decimals import (
     MAX_TEXT,
     format_amount,
@@ -16,8 +16,7 @@ from matchengine.exchange.decimals import (
     parse_price,
     parse_quantity,
 )
-from matchengine.exchange.layout import KIND_RULES
-from matchengine.exchange.types import CommandType, ExecType, Reason
+from matchengine.exchange.types import ExecType, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.venue.typed_records import reason_name
 
@@ -72,17 +71,6 @@ class TypedValues(Generic[N]):
                 setattr(message, self.fields[number], self._texts[number][1](instrument, value))
             elif value:
                 setattr(message, self.fields[number], value)
-
-
-def settings_batch(
-    kind: CommandType, instrument: int, account: int, values: Iterable[tuple[int, int, int]], last: bytes = b""
-) -> bytes:
-    """A batch that sets rules or limits, given as (number, value, quantity); the packed command ``last`` may follow.
-
-    Only steps of prices have a quantity.
-    """
-    records = [pack_setting(kind, name, value, instrument, account, start) for name, value, start in values]
-    return pack_batch(b"".join(records) + last, KIND_RULES)
 
 
 def refusal(answer: bytes) -> str:
