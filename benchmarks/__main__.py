@@ -38,8 +38,8 @@ PARTS = {
     "go": go_nodes.word_trackers,
 }
 #: These take too long for every round.
-_ONCE = ("drop_copy", "journal", "exchange_core")
-LIMIT_S = 450
+_ONCE = ("subscribers", "drop_copy", "journal", "exchange_core", "book")
+LIMIT_S = 470
 #: A round begins only if it would end within the limit even if it took so many times as long as the last one.
 _MARGIN = 1.25
 

@@ -35,7 +35,7 @@ class Plan:
     seconds: float = 2.0
     kills: int = 2
     resting_orders: int = 1_000_000
-    kept_reports: int = 50_000_000
+    kept_reports: int = 20_000_000
 
     @property
     def warm_up_s(self) -> float:

@@ -16,6 +16,7 @@ _DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
 _JARS = flow.ROOT / "build" / "exchange-core"
 #: exchange-core's libraries were written for Java 8, and reach into these packages.
 _OPENED = ("java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch", "jdk.internal.misc", "jdk.internal.ref")
+_JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each}=ALL-UNNAMED" for each in _OPENED))
 
 
 async def speed(plan: Plan) -> Rows:
@@ -40,9 +41,10 @@ async def exchange_core(plan: Plan) -> Rows:
         return
     batches = plan.flow.batches[flow.VENUE]
     ours = await _engine_pass(THIS, flow.settings(flow.VENUE), batches)
-    java = ["java", *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in _OPENED), "-cp", f"{_JARS}/*"]
-    theirs = await _fed([*java, _DRIVER], batches)
-    for name, cost in ((THIS.name, ours | {"messages": len(batches) * flow.BATCH}), ("exchange-core", theirs)):
+    theirs = await _fed([*_JAVA, "-cp", f"{_JARS}/*", _DRIVER], batches)
+    costs = {THIS.name: ours | {"messages": len(batches) * flow.BATCH}}
+    costs |= {f"exchange-core, {way}": cost for way, cost in theirs.items()}
+    for name, cost in costs.items():
         rates = {"messages/s": cost["messages"] / cost["wall_s"], "per CPU second": cost["messages"] / cost["cpu_s"]}
         yield name, rates | {"trades": cost["trades"]}
 
@@ -58,7 +60,7 @@ async def _engine_pass(release: Release, settings: list[bytes], batches: list[by
     return await _fed(release.python(_PASS, str(len(settings)), *flags), settings + batches)
 
 
-async def _fed(command: list[str], batches: list[bytes]) -> Figures:
+async def _fed(command: list[str], batches: list[bytes]) -> dict:
     """What a program prints as JSON after it has read the batches."""
     stream = b"".join(part for batch in batches for part in (len(batch).to_bytes(4, "little"), batch))
     done = await asyncio.to_thread(subprocess.run, command, input=stream, stdout=subprocess.PIPE, check=True)

@@ -11,5 +11,11 @@
       <artifactId>exchange-core</artifactId>
       <version>0.5.3</version>
     </dependency>
+    <!-- Without a logger, exchange-core prints a warning. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-nop</artifactId>
+      <version>1.7.30</version>
+    </dependency>
   </dependencies>
 </project>
