@@ -2,37 +2,40 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.flow import SYMBOL, Flow
-from benchmarks.pages import Figures
+from benchmarks.flow import ROOT, SYMBOL, Flow
+from benchmarks.pages import Result
+from benchmarks.releases import Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import ChildProcess, NodeProcess, node_command
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpack_report
+from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.v1.exchange_pb2 import SubmitResponse
-from matchengine.v1.machine_pb2 import SESSION_STATUS_OK
+from matchengine.replication.client.client import Client
 from matchengine.venue.client.exchange import ExchangeClient
 
-ROOT = Path(__file__).resolve().parents[1]
 GO_PROGRAMS = ROOT / "build" / "engine"
-Rows = AsyncIterator[tuple[str, Figures]]
+NEEDS_GO = "needs Go"
+Rows = AsyncIterator[tuple[str, Result]]
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The flow of a run, and the size of each measurement."""
+    """The flow of a run, the release beside this one, and the size of each measurement."""
 
     flow: Flow
+    beside: Release | None = None
     seconds: float = 2.0
     kills: int = 2
     resting_orders: int = 1_000_000
-    kept_reports: int = 50_000_000
+    kept_reports: int = 20_000_000
 
     @property
     def warm_up_s(self) -> float:
@@ -46,12 +49,21 @@ def has_go_programs() -> bool:
 
 @asynccontextmanager
 async def running_cluster(
-    backend: ClusterEngine = ClusterEngine.MATCHENGINE, *, tls: bool = False, order_entry: bool = False
+    backend: ClusterEngine = ClusterEngine.MATCHENGINE,
+    *,
+    tls: bool = False,
+    order_entry: bool = False,
+    release: Release | None = None,
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
-    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards."""
+    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards.
+
+    The nodes of another ``release`` take none of the other options.
+    """
     with work_directory(None) as directory:
         certificates = _certify(directory / "certificates") if tls else None
         cluster = LocalCluster(3, directory, backend, "fast", order_entry=order_entry, certificates=certificates)
+        if release is not None:
+            cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:
             await cluster.start()
             async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
@@ -59,6 +71,16 @@ async def running_cluster(
                 yield cluster, client
         finally:
             await cluster.stop()
+
+
+class _ReleasedNode(ChildProcess):
+    """A node of another release, in the place of one of ours."""
+
+    def __init__(self, release: Release, node: NodeProcess, directory: Path) -> None:
+        is_founder = node.id == "node1"
+        _, *arguments = node_command(node.id, node.address, directory / node.id, bootstrap=is_founder, profile="fast")
+        super().__init__(node.id, release.python(*arguments), node.log)
+        self.address = node.address
 
 
 def _certify(directory: Path) -> Path:
@@ -69,7 +91,18 @@ def _certify(directory: Path) -> Path:
     return directory
 
 
-async def submit_all(client: ExchangeClient, batches: Iterable[bytes]) -> None:
+@asynccontextmanager
+async def batch_client(cluster: LocalCluster, settings: list[bytes]) -> AsyncIterator[Client]:
+    """A client that has sent the settings, but for the first instrument, which every cluster has.
+
+    It puts batches of any kind into the log, also at earlier releases.  An ExchangeClient packs no text ids.
+    """
+    async with Client(cluster.addresses, tls=cluster.tls) as client:
+        await submit_all(client, settings[1:])
+        yield client
+
+
+async def submit_all(client: Client, batches: Iterable[bytes]) -> None:
     """Keep the client's window full, and wait for the last answer."""
     answers = deque()
     for batch in batches:
@@ -80,18 +113,8 @@ async def submit_all(client: ExchangeClient, batches: Iterable[bytes]) -> None:
         _check(await answer)
 
 
-def _check(answer: SubmitResponse) -> None:
-    if answer.status != SESSION_STATUS_OK:
-        raise RuntimeError(f"a batch was answered with the status {answer.status}")
-
-
-async def set_up(cluster: LocalCluster, step: Callable[[ExchangeClient, int], Awaitable], numbers: range) -> None:
-    """Take a step for each number.  Several clients share them, because each sends one such command at a time."""
-    remaining = iter(numbers)
-
-    async def work() -> None:
-        async with ExchangeClient(cluster.addresses) as client:
-            for number in remaining:
-                await step(client, number)
-
-    await asyncio.gather(*(work() for _ in range(16)))
+def _check(answer: bytes) -> None:
+    """A batch that is refused as a whole would cost nothing."""
+    header = answer_header(answer)
+    if header.kind == KIND_ORDERS and header.count == 1:
+        raise RuntimeError(f"a batch was answered with {unpack_report(answer, ANSWER_HEADER_BYTES)}")

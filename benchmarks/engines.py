@@ -1,0 +1,67 @@
+"""The matching engine alone, each time in a new process: its speed, also beside exchange-core, and its memory."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+
+from benchmarks import flow
+from benchmarks.cluster import Plan, Rows
+from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
+
+_PASS = str(flow.ROOT / "benchmarks" / "engine_pass.py")
+_DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
+_JARS = flow.ROOT / "build" / "exchange-core"
+#: exchange-core's libraries were written for Java 8, and reach into these packages.
+_OPENED = ("java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch", "jdk.internal.misc", "jdk.internal.ref")
+_JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each}=ALL-UNNAMED" for each in _OPENED))
+
+
+async def speed(plan: Plan) -> Rows:
+    """One pass of the flow, in CPU time."""
+    for name, batches in plan.flow.batches.items():
+        messages, settings = len(batches) * flow.BATCH, flow.settings(name)
+        ours = await _engine_pass(THIS, settings, batches)
+        figures = {"messages/s": messages / ours["cpu_s"]}
+        if plan.beside is not None:
+            theirs = await _engine_pass(plan.beside, settings, batches)
+            if theirs["trades"] != ours["trades"]:
+                raise RuntimeError(f"{name}: {plan.beside.name} has {theirs['trades']} trades, not {ours['trades']}")
+            figures |= plan.beside.compared(figures["messages/s"], messages / theirs["cpu_s"])
+        recorded = await _engine_pass(THIS, settings, batches, "--recorded")
+        yield name, figures | {"recorded, as in a node": messages / recorded["cpu_s"]}
+
+
+async def exchange_core(plan: Plan) -> Rows:
+    """The flow of a venue through both engines."""
+    if not any(_JARS.glob("*.jar")):
+        yield "exchange-core", "needs `make exchange-core`"
+        return
+    batches = plan.flow.batches[flow.VENUE]
+    ours = await _engine_pass(THIS, flow.settings(flow.VENUE), batches)
+    theirs = await _fed([*_JAVA, "-cp", f"{_JARS}/*", _DRIVER], batches)
+    costs = {THIS.name: ours | {"messages": len(batches) * flow.BATCH}}
+    costs |= {f"exchange-core, {way}": cost for way, cost in theirs.items()}
+    for name, cost in costs.items():
+        rates = {"messages/s": cost["messages"] / cost["wall_s"], "per CPU second": cost["messages"] / cost["cpu_s"]}
+        yield name, rates | {"trades": cost["trades"]}
+
+
+async def bytes_of_an_order(batches: list[bytes]) -> float:
+    """By how much the resident size of a process grows for each order of a large book."""
+    cost = await _engine_pass(THIS, flow.listings(flow.BOOK_INSTRUMENTS), batches)
+    return cost["bytes"] / cost["open_orders"]
+
+
+async def _engine_pass(release: Release, settings: list[bytes], batches: list[bytes], *flags: str) -> Figures:
+    """What benchmarks/engine_pass.py prints."""
+    return await _fed(release.python(_PASS, str(len(settings)), *flags), settings + batches)
+
+
+async def _fed(command: list[str], batches: list[bytes]) -> dict:
+    """What a program prints as JSON after it has read the batches."""
+    stream = b"".join(part for batch in batches for part in (len(batch).to_bytes(4, "little"), batch))
+    done = await asyncio.to_thread(subprocess.run, command, input=stream, stdout=subprocess.PIPE, check=True)
+    return json.loads(done.stdout)
