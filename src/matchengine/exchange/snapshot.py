@@ -53,13 +53,14 @@ from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
+from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, Position
-from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Limit, Phase, Rule
+from matchengine.exchange.types import MAX_INT64, MAX_RANGES, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
@@ -95,29 +96,6 @@ ORDER: Final = Struct("<QQIqqq")
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
 _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
-#: The greatest value of each rule.  A tick table is a part of its own.
-_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys(Rule, MAX_INT64),
-    **{rule: A_DAY for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT},
-    **dict.fromkeys((Rule.POSITIONS, Rule.PRO_RATA, Rule.REPRICE_POST_ONLY), 1),
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.ANONYMOUS, Rule.CANCEL_BEYOND_BAND), 1),
-    **dict.fromkeys((Rule.MAKER_FEE, Rule.TAKER_FEE), 1_000_000),
-    Rule.PRICE_DIGITS: len(str(MAX_INT64)),
-    Rule.PRICE_STEP: 0,
-}
-#: The first level of those that have come later than the others.
-_LATER_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.TOP_BID, Rule.TOP_ASK), levels.TOP_ORDERS),
-    Rule.ANONYMOUS: levels.ANONYMOUS_INSTRUMENTS,
-    Rule.CANCEL_BEYOND_BAND: levels.CANCELLING_BANDS,
-    **dict.fromkeys((Rule.STATIC_BAND, Rule.REFERENCE_PRICE), levels.STATIC_BANDS),
-}
-#: The greatest value of each limit that holds for all instruments.
-_LIMITS: Final[dict[int, int]] = {
-    **{limit: MAX_INT64 for limit in Limit if limit < Limit.MAX_ORDER_QUANTITY},
-    Limit.BLOCKED: 1,
-    Limit.GROUP: 2**32 - 1,
-}
 
 
 def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
@@ -232,9 +210,8 @@ class ExchangeSnapshotReader:
             yield instrument, rule, value
 
     def _can_be_rule(self, rule: int, value: int) -> bool:
-        if rule == Rule.PHASE:
-            return value in list(Phase) and (value != Phase.DELISTED or self.level >= levels.RELISTING)
-        return 0 <= value <= _RULES.get(rule, 0) and self.level >= _LATER_RULES.get(rule, 0)
+        # A tick table is a part of its own.
+        return rule != Rule.PRICE_STEP and is_rule_value(rule, value, self.level)
 
     def timers(self) -> Iterator[tuple[int, int]]:
         """(account, time) of all timers, the first one first."""
@@ -251,7 +228,7 @@ class ExchangeSnapshotReader:
         seen = set()
         for account, limit, value in self._records(LIMIT, levels.RULES_AND_LIMITS):
             key = account << 32 | limit
-            if account not in self._accounts or not 0 < value <= _LIMITS.get(limit, 0) or key in seen:
+            if account not in self._accounts or not 0 < value <= HIGHEST_LIMITS.get(limit, 0) or key in seen:
                 raise ValueError(f"snapshot: account {account} cannot have the limit {limit} with {value}")
             seen.add(key)
             if limit == Limit.ORDERS:

@@ -12,7 +12,7 @@ import pytest
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, KIND_INSTRUMENT, KIND_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.reference_records import ReferenceOrder
+from matchengine.exchange.reference.orders import Order
 from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, OrdType, Rule, Side, TimeInForce
 from matchengine.testing.linearizability import Operation, check
 from matchengine.tools.chaos.call_history import (
@@ -236,5 +236,7 @@ def test_a_misfit_is_put_into_words() -> None:
 
 def test_the_model_forgets_nothing_of_an_order():
     """A field that is new in the reference would otherwise be lost with every command."""
-    made_anew = {"order_id", "instrument", "place", "floated"}
-    assert {*ReferenceOrder.__struct_fields__} - made_anew == {*BookOrder.__struct_fields__} - {"age", "is_top"}
+    made_anew = {"order_id", "instrument", "place"}
+    # From the quantity on, fields are only for full reports.
+    matched_by = Order.__struct_fields__[: Order.__struct_fields__.index("quantity")]
+    assert {*matched_by} - made_anew == {*BookOrder.__struct_fields__} - {"turn", "age", "is_top"}

@@ -16,10 +16,10 @@ from matchengine.exchange.layout import REPORT
 from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position
 from matchengine.exchange.reference import loading
 from matchengine.exchange.reference.auction_price import auction_result
+from matchengine.exchange.reference.command_flow import CommandFlow
 from matchengine.exchange.reference.frozen import FrozenState
 from matchengine.exchange.reference.matching import keep_reached_stops
 from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
-from matchengine.exchange.reference.order_entry import OrderEntry
 from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key
 from matchengine.exchange.reference.phases import OPENING
 from matchengine.exchange.reference.relisting import replace_book
@@ -46,7 +46,7 @@ class ReferenceBooks:
     def __init__(self, level: int, seed: int, is_recorded: bool) -> None:  # noqa: ARG002 - dictionaries take no seed
         self.state = State(level)
         self._reports = Reports(self.state, is_recorded=is_recorded)
-        self._entry = OrderEntry(self.state, self._reports)
+        self._flow = CommandFlow(self.state, self._reports)
         self._batch: Iterator[None] = iter(())
 
     # --- batches -----------------------------------------------------------------------------
@@ -57,7 +57,7 @@ class ReferenceBooks:
     def begin(self, batch: bytes, time: int, index: int) -> None:
         self.state.time = time
         self._reports.begin(index)
-        self._batch = self._entry.execute(batch)
+        self._batch = self._flow.execute(batch)
 
     def step(self, work: int) -> bool:
         return next(islice(self._batch, work // _WORK_PER_YIELD, None), True) is True
@@ -69,7 +69,7 @@ class ReferenceBooks:
         return bool(self.state.anonymous)
 
     def own_reports(self, reports: bytes, start: int, granted: list[AccountRange] | None) -> bytes:
-        senders, own = self._entry.senders, []
+        senders, own = self._flow.senders, []
         # Operators see the reports of all accounts.
         if not senders:
             return reports[start:]

@@ -10,16 +10,15 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange import levels
+from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.codec import Attributes
 from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
-from matchengine.exchange.reference.commands import NO_ATTRIBUTES, Command
+from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, SELL, WHOLE_PRICE, Order, opposite
-from matchengine.exchange.reference.rules import DAILY
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import (
-    A_DAY,
     GATEWAY_REASONS,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
@@ -37,31 +36,9 @@ from matchengine.exchange.types import (
     Trail,
 )
 
-#: The rules that commands set, with their highest values.
-_HIGHEST: Final[dict[int, int]] = {
-    **dict.fromkeys(set(Rule) - {Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK}, MAX_INT64),
-    **dict.fromkeys(DAILY, A_DAY),
-    **dict.fromkeys((Rule.POSITIONS, Rule.PRO_RATA, Rule.REPRICE_POST_ONLY, Rule.TOP_ORDER), 1),
-    **dict.fromkeys((Rule.ANONYMOUS, Rule.CANCEL_BEYOND_BAND), 1),
-    **dict.fromkeys((Rule.MAKER_FEE, Rule.TAKER_FEE), 1_000_000),
-    Rule.PRICE_DIGITS: 19,
-}
-_LATER_RULES: Final[dict[int, int]] = {
-    Rule.TOP_ORDER: levels.TOP_ORDERS,
-    Rule.PRICE_STEP: levels.TICK_TABLES,
-    Rule.ANONYMOUS: levels.ANONYMOUS_INSTRUMENTS,
-    Rule.CANCEL_BEYOND_BAND: levels.CANCELLING_BANDS,
-    Rule.STATIC_BAND: levels.STATIC_BANDS,
-    Rule.REFERENCE_PRICE: levels.STATIC_BANDS,
-}
-#: The limits that commands set for all instruments, with their highest values.
-_ACCOUNT_LIMITS: Final[dict[int, int]] = {
-    Limit.BLOCKED: 1,
-    Limit.GROUP: 2**32 - 1,
-    Limit.MAX_ORDERS: MAX_INT64,
-    Limit.MAX_RATE: MAX_INT64,
-}
-_PHASES: Final = frozenset(Phase) - {Phase.DELISTED}
+#: The exchange keeps these itself: no command sets them.
+_KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK)
+_KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _PEGS: Final = frozenset(Peg)
 
 
@@ -71,7 +48,7 @@ class Checks:
     def __init__(self, state: State) -> None:
         self._state = state
 
-    def gateway(self, command: Command) -> Reason:
+    def gateway(self, command: DecodedCommand) -> Reason:
         """What a gateway or the grants have found; it comes before all other rules."""
         if not command.invalid:
             return Reason.NONE
@@ -81,7 +58,7 @@ class Checks:
 
     # --- new orders ------------------------------------------------------------------------
 
-    def new_order(self, command: Command) -> Reason:
+    def new_order(self, command: DecodedCommand) -> Reason:
         """The rules that a new order has to keep before it gets a price."""
         return (
             self.gateway(command)
@@ -91,7 +68,7 @@ class Checks:
             or self._admission(command)
         )
 
-    def _kind(self, command: Command) -> Reason:
+    def _kind(self, command: DecodedCommand) -> Reason:
         is_basic = self._state.level < levels.ORDER_ATTRIBUTES
         if command.flags and (is_basic or not _has_flags_of_new(command)):
             return Reason.INVALID_FLAGS
@@ -103,7 +80,7 @@ class Checks:
             return Reason.INVALID_ORD_TYPE
         return Reason.NONE if self._has_time_in_force(command) else Reason.INVALID_TIME_IN_FORCE
 
-    def _has_time_in_force(self, command: Command) -> bool:
+    def _has_time_in_force(self, command: DecodedCommand) -> bool:
         level, time_in_force = self._state.level, command.time_in_force
         if level < levels.ORDER_ATTRIBUTES:
             return time_in_force in (TimeInForce.GTC, TimeInForce.IOC)
@@ -114,7 +91,7 @@ class Checks:
         is_for_auction = time_in_force in (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
         return is_for_auction and level >= levels.RULES_AND_LIMITS and command.ord_type == OrdType.LIMIT
 
-    def _numbers(self, command: Command) -> Reason:
+    def _numbers(self, command: DecodedCommand) -> Reason:
         if not command.has_limit:
             if command.price:
                 return Reason.PRICE_NOT_ALLOWED
@@ -124,7 +101,7 @@ class Checks:
             return Reason.PRICE_ZERO
         return _fault_of_quantity(command.quantity) or (Reason.NONE if command.cl_ord_id else Reason.INVALID_CL_ORD_ID)
 
-    def _attributes(self, command: Command) -> Reason:
+    def _attributes(self, command: DecodedCommand) -> Reason:
         given = command.attributes or NO_ATTRIBUTES
         stop, display, least = given.stop_price, given.display_quantity, given.min_quantity
         if stop < 0 or command.is_stop != bool(stop) or (given.trail and not (stop and _is_trail(given))):
@@ -142,7 +119,7 @@ class Checks:
     def _has_too_many_parts(self, quantity: int, display: int) -> bool:
         return self._state.level >= levels.BOUNDED_ICEBERGS and quantity > display * MAX_PARTS > 0
 
-    def _can_peg(self, command: Command, given: Attributes) -> bool:
+    def _can_peg(self, command: DecodedCommand, given: Attributes) -> bool:
         level = self._state.level
         if not given.peg or given.peg not in _PEGS or command.ord_type != OrdType.LIMIT:
             return False
@@ -156,7 +133,7 @@ class Checks:
             return False
         return command.lasts and abs(given.peg_offset) <= MAX_FLOATING_OFFSET
 
-    def _admission(self, command: Command) -> Reason:
+    def _admission(self, command: DecodedCommand) -> Reason:
         if self._state.find(command.account, command.cl_ord_id):
             return Reason.DUPLICATE_CL_ORD_ID
         if self._is_one_too_many(command.account):
@@ -174,7 +151,7 @@ class Checks:
     def _is_delisted(self, instrument: int) -> bool:
         return instrument != 0 and self._state.books[instrument].rules[Rule.PHASE] == Phase.DELISTED
 
-    def _fits_phase(self, command: Command) -> bool:
+    def _fits_phase(self, command: DecodedCommand) -> bool:
         rules, given = self._state.books[command.instrument].rules, command.attributes
         is_for_close = command.time_in_force == TimeInForce.AT_THE_CLOSE
         # There are no best prices while orders are collected.  One whose price follows them can wait.
@@ -186,7 +163,7 @@ class Checks:
         accepted = rules.accepted
         return command.ord_type in accepted.ord_types and command.time_in_force in accepted.times_in_force
 
-    def priced_order(self, command: Command, book: OrderBook, order: Order) -> Reason:
+    def priced_order(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Why the instrument, its book or the account does not take a new order at its price."""
         given, valued_at = command.attributes or NO_ATTRIBUTES, book.valued_at(order, self._state.level)
         if reason := book.rules.fault(order.price, valued_at, order.leaves, is_new=True):
@@ -197,7 +174,7 @@ class Checks:
             return Reason.INVALID_PARTNER
         return self._account(order, valued_at, order.leaves, order.leaves) or self._post_only(command, book, order)
 
-    def oco_leg(self, command: Command) -> Order | None:
+    def oco_leg(self, command: DecodedCommand) -> Order | None:
         """The order that a command names as its other OCO leg, if it can be that."""
         leg = command.attributes and self._state.find(command.account, command.attributes.oco_leg)
         if not leg or not command.lasts or leg.peg or leg.oco_leg or leg.cum or leg.is_for_auction:
@@ -227,7 +204,7 @@ class Checks:
             return Reason.TOO_MANY_ORDERS
         return accounts.count_message(order.account, state.time)
 
-    def _post_only(self, command: Command, book: OrderBook, order: Order) -> Reason:
+    def _post_only(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         price = command.is_post_only and not order.stop and book.taking_price(order)
         return Reason.POST_ONLY_WOULD_TRADE if price and self.would_take(book, order.side, price) else Reason.NONE
 
@@ -241,14 +218,14 @@ class Checks:
 
     # --- amendments ------------------------------------------------------------------------
 
-    def only_reduces(self, command: Command, order: Order) -> bool:
+    def only_reduces(self, command: DecodedCommand, order: Order) -> bool:
         """Whether a REPLACE counts as a reduction: less quantity, at the same price and in the same place."""
         if self._state.level < levels.LENIENT_CHANGES or command.flags & OrderFlag.LOSE_PLACE:
             return False
         price, leaves = command.replacement(order)
         return leaves < order.leaves and price == order.price
 
-    def amendment(self, command: Command, order: Order) -> Reason:
+    def amendment(self, command: DecodedCommand, order: Order) -> Reason:
         """The rules for the form of a CANCEL, REDUCE or REPLACE."""
         if reason := self.gateway(command):
             return reason
@@ -260,7 +237,7 @@ class Checks:
             return Reason.INVALID_FLAGS
         return _fault_of_quantity(command.quantity) if command.type == CommandType.REDUCE else Reason.NONE
 
-    def _replaced_numbers(self, command: Command, order: Order) -> Reason:
+    def _replaced_numbers(self, command: DecodedCommand, order: Order) -> Reason:
         is_basic = self._state.level < levels.ORDER_ATTRIBUTES
         if command.self_trade > SelfTrade.DECREMENT or (is_basic and command.flags >= OrderFlag.SELF_TRADE):
             return Reason.INVALID_FLAGS
@@ -276,7 +253,7 @@ class Checks:
             return Reason.QUANTITY_OVERFLOW
         return _fault_of_quantity(command.quantity)
 
-    def _replaced_order(self, command: Command, order: Order) -> Reason:
+    def _replaced_order(self, command: DecodedCommand, order: Order) -> Reason:
         level, (_, leaves) = self._state.level, command.replacement(order)
         if level >= levels.STRICT_POST_ONLY and command.is_post_only and order.is_floating:
             return Reason.INVALID_FLAGS
@@ -293,7 +270,7 @@ class Checks:
             return Reason.INVALID_DISPLAY_QUANTITY
         return Reason.NONE
 
-    def replacement(self, command: Command, book: OrderBook, order: Order) -> Reason:
+    def replacement(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Why the instrument, its book or the account does not take a REPLACE that does more than to reduce."""
         if not book.rules.accepted.ord_types:
             return Reason.NOT_IN_THIS_PHASE
@@ -308,7 +285,7 @@ class Checks:
 
     # --- mass cancellations ----------------------------------------------------------------
 
-    def mass_cancel(self, command: Command, *, is_timed: bool) -> Reason:
+    def mass_cancel(self, command: DecodedCommand, *, is_timed: bool) -> Reason:
         """The rules for an account that cancels its orders, now or at a later time."""
         state = self._state
         if reason := self._scope(command) or (self._timer(command) if is_timed else Reason.NONE):
@@ -321,7 +298,7 @@ class Checks:
             return Reason.TOO_MANY_ACCOUNTS
         return Reason.NONE
 
-    def operator_cancel(self, command: Command) -> Reason:
+    def operator_cancel(self, command: DecodedCommand) -> Reason:
         """The rules for an operator who cancels the orders of all accounts in an instrument."""
         if reason := self._scope(command):
             return reason
@@ -329,10 +306,10 @@ class Checks:
             return Reason.UNKNOWN_INSTRUMENT
         return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
 
-    def _scope(self, command: Command) -> Reason:
+    def _scope(self, command: DecodedCommand) -> Reason:
         return self._target(command) or (Reason.NONE if command.side in (0, BUY, SELL) else Reason.INVALID_SIDE)
 
-    def _target(self, command: Command) -> Reason:
+    def _target(self, command: DecodedCommand) -> Reason:
         """The rules for a command without flags that names an instrument, or all (0)."""
         if reason := self.gateway(command):
             return reason
@@ -340,7 +317,7 @@ class Checks:
             return Reason.INVALID_FLAGS
         return Reason.UNKNOWN_INSTRUMENT if command.instrument > len(self._state.books) else Reason.NONE
 
-    def _timer(self, command: Command) -> Reason:
+    def _timer(self, command: DecodedCommand) -> Reason:
         """Only a whole account can have one."""
         delay = (command.attributes or NO_ATTRIBUTES).expire_time
         if command.instrument or command.side or command.attributes != Attributes(expire_time=delay):
@@ -349,31 +326,31 @@ class Checks:
 
     # --- rules and limits ------------------------------------------------------------------
 
-    def rule(self, command: Command) -> Reason:
+    def rule(self, command: DecodedCommand) -> Reason:
         """The rules for a SET_RULE, but for those of tick tables."""
         rule, value = command.side, command.price
         if reason := self._target(command):
             return reason
         if not command.instrument:
             return Reason.UNKNOWN_INSTRUMENT
-        is_known = self._state.level >= _LATER_RULES.get(rule, 0) and 0 <= value <= _HIGHEST.get(rule, -1)
-        if not is_known or (rule == Rule.PHASE and value not in _PHASES):
+        is_kept = rule in _KEPT_RULES or (rule == Rule.PHASE and value == Phase.DELISTED)
+        if is_kept or not is_rule_value(rule, value, self._state.level):
             return Reason.INVALID_RULE
         return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
 
-    def limit(self, command: Command) -> Reason:
+    def limit(self, command: DecodedCommand) -> Reason:
         """The rules for a SET_LIMIT."""
-        highest = dict.fromkeys(INSTRUMENT_LIMITS, MAX_INT64) if command.instrument else _ACCOUNT_LIMITS
+        highest = dict.fromkeys(INSTRUMENT_LIMITS, MAX_INT64) if command.instrument else HIGHEST_LIMITS
         if reason := self._target(command):
             return reason
-        if not 0 <= command.price <= highest.get(command.side, -1):
+        if command.side in _KEPT_LIMITS or not 0 <= command.price <= highest.get(command.side, -1):
             return Reason.INVALID_LIMIT
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
         return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else Reason.NONE
 
 
-def _has_flags_of_new(command: Command) -> bool:
+def _has_flags_of_new(command: DecodedCommand) -> bool:
     can_post = command.ord_type == OrdType.LIMIT and command.can_rest
     others = command.flags - command.self_trade * OrderFlag.SELF_TRADE
     return command.self_trade <= SelfTrade.DECREMENT and others in (0, can_post * OrderFlag.POST_ONLY)

@@ -19,7 +19,7 @@ _LASTING: Final = (TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD)
 _IMMEDIATE: Final = (TimeInForce.IOC, TimeInForce.FOK)
 
 
-class Command(CommandRecord, frozen=True, gc=False):
+class DecodedCommand(CommandRecord, frozen=True, gc=False):
     """A command, whose fields may have any values until it is checked."""
 
     @property
@@ -71,13 +71,13 @@ class Command(CommandRecord, frozen=True, gc=False):
         return price, self.quantity - (0 if self.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
 
 
-def decode(batch: bytes, level: int) -> Iterator[Command]:
+def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
     """The commands of a batch, each with those attributes before it that the level knows."""
     attributes = None
     for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
         kind, side, how, *others = COMMAND.unpack_from(batch, start)
         if kind != CommandType.TERMS or level < levels.ORDER_ATTRIBUTES:
-            yield Command(kind, side, how % 16, how // 16, *others, attributes=attributes)  # type: ignore[misc]
+            yield DecodedCommand(kind, side, how % 16, how // 16, *others, attributes=attributes)  # type: ignore[misc]
             attributes = None
         elif level < levels.LINKED_ORDERS:
             attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from matchengine.exchange import levels
 from matchengine.exchange.books import BatchOutcome
@@ -17,7 +17,7 @@ from matchengine.exchange.full_reports import (
     Liquidity,
 )
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_ORDERS, REPORT
-from matchengine.exchange.reference.commands import Command
+from matchengine.exchange.reference.commands import DecodedCommand
 from matchengine.exchange.reference.orders import BUY, SELL, Order
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdStatus, Reason, UpdateAction
@@ -109,7 +109,7 @@ class Reports:
         )  # fmt: skip
         self._write(report, order, self._number(order.instrument, order.account), fill)
 
-    def all_canceled(self, command: Command, count: int) -> None:
+    def all_canceled(self, command: DecodedCommand, count: int) -> None:
         """Answer a mass cancellation."""
         report = (
             ExecType.ALL_CANCELED, OrdStatus.CANCELED, command.side, Reason.NONE, self.position, command.instrument,
@@ -117,7 +117,7 @@ class Reports:
         )  # fmt: skip
         self._write(report, _NO_ORDER, self._number(command.instrument, command.account))
 
-    def reject(self, command: Command, reason: Reason) -> None:
+    def reject(self, command: DecodedCommand, reason: Reason) -> None:
         """Reject a command that is not about an open order."""
         side, order = command.side if command.side in (BUY, SELL) else 0, _NO_ORDER
         if command.type == CommandType.NEW:
@@ -132,7 +132,7 @@ class Reports:
         )  # fmt: skip
         self._write(report, order)
 
-    def reject_amendment(self, command: Command, order: Order | None, reason: Reason) -> None:
+    def reject_amendment(self, command: DecodedCommand, order: Order | None, reason: Reason) -> None:
         """Reject a CANCEL, REDUCE or REPLACE, with the state of its order if there is one."""
         status, instrument = (order.status, order.instrument) if order else (OrdStatus.REJECTED, command.instrument)
         order = order or _NO_ORDER
@@ -180,11 +180,12 @@ class Reports:
             # The record has no more bits.  Only a damaged snapshot gets that far.
             position = (position + _POSITIONS // 2) % _POSITIONS - _POSITIONS // 2
         text = self._state.texts.get
-        return FullReport(  # type: ignore[call-arg]
+        fields: tuple[Any, ...] = (
             *report, *place, order.quantity, order.entry_time, order.ord_type, order.time_in_force, order.flags,
-            fill.liquidity, order.notional or None, fee, position, order.attributes,  # type: ignore[arg-type]
-            text(account, cl_ord_id), text(account, orig_cl_ord_id),  # type: ignore[arg-type]
-        ).pack()  # fmt: skip
+            fill.liquidity, order.notional or None, fee, position, order.attributes,
+            text(account, cl_ord_id), text(account, orig_cl_ord_id),
+        )  # fmt: skip
+        return FullReport(*fields).pack()
 
     # --- market data -----------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Phase, Reason, Rule
 
 #: The rules by which phases begin every day.
-DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
+_DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 
 
 class Rules:
@@ -75,7 +75,7 @@ class Rules:
 
     def plan(self, time: int) -> None:
         """Note when the next phase begins by itself: a day after it last did."""
-        times = [self._last_time(rule, time) + A_DAY for rule in DAILY if self[rule]]
+        times = [self._last_time(rule, time) + A_DAY for rule in _DAILY if self[rule]]
         # The next day may exceed 64 bits if a leader's clock is far ahead.
         if time > MAX_INT64 - 2 * A_DAY:
             times = []
@@ -87,7 +87,7 @@ class Rules:
         if phase == Phase.HALTED:
             return phase
         times = [(end, 0, Phase.CONTINUOUS)] if 0 < end <= time else []
-        times += [(self._last_time(rule, time), rule, Phase(rule - DAILY[0])) for rule in DAILY if self[rule]]
+        times += [(self._last_time(rule, time), rule, Phase(rule - _DAILY[0])) for rule in _DAILY if self[rule]]
         # Only the latest one.  Phases that have passed while there was no leader are left out.
         return max((each for each in times if each[0] >= self[Rule.DUE]), default=(0, 0, Phase.CONTINUOUS))[2]
 

@@ -6,23 +6,16 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from matchengine.exchange.codec import (
-    ANSWER_HEADER_BYTES,
-    Definition,
-    ReportRecord,
-    pack_batch,
-    pack_definition,
-    unpack_reports,
-)
-from matchengine.exchange.layout import (
-    KIND_ORDERS,
-    KIND_RULES,
-)
-from matchengine.exchange.reference_book import ReferenceEngine
-from matchengine.exchange.reference_records import ReferenceOrder
-from matchengine.exchange.types import CommandType, Reason, Rule
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, ReportRecord, pack_batch, unpack_reports
+from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.queries import Position
+from matchengine.exchange.reference.accounts import NO_POSITION
+from matchengine.exchange.reference.books import ReferenceBooks
+from matchengine.exchange.reference.orders import Order
+from matchengine.exchange.reference.state import State
+from matchengine.exchange.types import MAX_INT64, CommandType, Reason, Rule, Side
 from matchengine.tools.chaos.call_history import (
-    PRICE_DECIMALS,
     BookCommand,
     CallArguments,
     CallRefused,
@@ -39,7 +32,7 @@ from matchengine.tools.chaos.call_history import (
 
 
 class BookOrder(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """An open order; the ``partner`` is a ``cl_ord_id``, and the other fields are those of ReferenceOrder."""
+    """An open order; ``oco_leg`` is a ``cl_ord_id``, and the other fields are those of the reference book's Order."""
 
     account: int
     cl_ord_id: int
@@ -66,7 +59,7 @@ class BookOrder(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     age: int = 0
     #: Whether the instrument prefers it, because it has made the best price.
     is_top: bool = False
-    partner: int = 0
+    oco_leg: int = 0
 
     @property
     def is_displayed(self) -> bool:
@@ -79,16 +72,16 @@ class Book(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 
     ``orders`` are bids, then asks, each in price-time order, then those that wait for a stop price, in the order in
     which they are triggered, then those whose prices follow the book, in the order in which they came.  ``rules``,
-    ``limits`` and ``steps`` are those of the reference book, and ``positions`` are (account, bought less sold).
+    ``limits`` and ``steps`` are those of the reference book, and ``positions`` have only what was bought less sold.
     ``time`` is that of the exchange at the last call that has changed something else.
     """
 
     orders: tuple[BookOrder, ...] = ()
     last_price: int = 0
-    rules: tuple[tuple[tuple[int, int], int], ...] = ()
-    limits: tuple[tuple[tuple[int, int, int], int], ...] = ()
+    rules: tuple[tuple[int, int], ...] = ()
+    limits: tuple[tuple[tuple[int, int], int], ...] = ()
     steps: tuple[tuple[int, int], ...] = ()
-    positions: tuple[tuple[int, int], ...] = ()
+    positions: tuple[tuple[int, Position], ...] = ()
     time: int = 0
 
 
@@ -104,10 +97,9 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 Act: TypeAlias = Submit | Setting | Lapse | Expiry
 
 _NUMBER: Final = 1
-_DEFINITION: Final = pack_definition(Definition(b"X", PRICE_DECIMALS, 0, 1, 1))
 _REASONS: Final = {int(reason): "" if reason is Reason.NONE else reason.name for reason in Reason}
 _REMEMBERED: Final = 100_000
-_OWN: Final = ("turn", "age", "is_top", "partner")
+_OWN: Final = ("turn", "age", "is_top", "oco_leg", "distance", "mark")
 _COMMON: Final = tuple(field for field in BookOrder.__struct_fields__ if field not in _OWN)
 _TOPS: Final = (Rule.TOP_BID, Rule.TOP_ASK)
 #: Rules that are not in the state: the first one always holds, and orders tell of the others.
@@ -150,7 +142,7 @@ class BookModel:
 
 
 def _execute(state: Book, call: Act) -> Change:
-    engine, time = _engine(state), 0
+    books, time = _books(state), 0
     if isinstance(call, Expiry):
         kind, records, time = KIND_ORDERS, b"", call.time
     elif isinstance(call, Lapse):
@@ -160,78 +152,92 @@ def _execute(state: Book, call: Act) -> Change:
     else:
         kind, records = KIND_ORDERS, b"".join(command.records(_NUMBER) for command in call.commands)
         time = call.time
-    answer = engine.execute(pack_batch(records, kind), time)
-    reported = [*_rows(engine.take_notices()), *_rows(b"".join(engine.reports))]
+    books.begin(pack_batch(records, kind), max(state.time, time), 0)
+    books.step(MAX_INT64)
+    outcome = books.finish()
+    reported = [*_rows(outcome.notices), *_rows(outcome.answer)]
     if isinstance(call, Lapse):
         reported.pop()  # the last one counts the orders of all instruments, and belongs to none
     result: CallResult = None
     if isinstance(call, Submit):
         # Time never goes back, so the calls are executed in the order of their times.
-        is_in_order = engine.time == call.time
-        result = _rows(answer[ANSWER_HEADER_BYTES:]) if is_in_order else CallRefused("it is later at the exchange")
-    after = _book(engine)
+        own = books.own_reports(b"".join(outcome.answer), ANSWER_HEADER_BYTES, None)
+        is_in_order = state.time <= call.time
+        result = tuple(map(_report, unpack_reports(own))) if is_in_order else CallRefused("it is later at the exchange")
+    after = _book(books.state)
     # Otherwise calls without an answer would seem to have an effect, and each would double the search.
     if msgspec.structs.replace(after, time=state.time) == state:
         after = state
     return Change(after, result, tuple(reported))
 
 
-def _engine(state: Book) -> ReferenceEngine:
+def _books(book: Book) -> ReferenceBooks:
     """An exchange in this state."""
-    engine = ReferenceEngine()
-    engine.execute(_DEFINITION, state.time)
-    engine.last_prices[_NUMBER] = state.last_price
-    engine.rules.values = {(_NUMBER, Rule.POSITIONS): 1, **dict(state.rules)}
-    engine.rules.steps = {_NUMBER: list(state.steps)} if state.steps else {}
-    engine.accounts.limits = dict(state.limits)
-    engine.accounts.positions = {(account, _NUMBER): [position, 0, 0, 0, 0] for account, position in state.positions}
-    known: dict[tuple[int, int], ReferenceOrder] = {}
-    by_age = sorted(range(len(state.orders)), key=lambda place: state.orders[place].age)
-    engine.last_order_id = len(state.orders)
-    for place, order in enumerate(state.orders, -len(state.orders)):  # ranked before the new orders
-        order_id = by_age.index(place + len(state.orders)) + 1
-        common = {field: getattr(order, field) for field in _COMMON}
-        resting = ReferenceOrder(order_id, instrument=_NUMBER, place=place, turn=order.turn, **common)
-        if order.is_top:
-            engine.rules.set(_NUMBER, _TOPS[order.side - 1], order_id)
-        known[order.account, order.cl_ord_id] = resting
-        (engine.waiting if order.stop else engine.unseen if order.peg else engine.orders).append(resting)
-        if partner := known.get((order.account, order.partner)):
-            resting.partner, partner.partner = partner, resting
-    return engine
+    books = ReferenceBooks(NEWEST_LEVEL, 0, is_recorded=False)
+    state, queues = books.state, books.state.open_book()
+    queues.last_price, queues.rules.steps = book.last_price, list(book.steps)
+    for rule, value in ((Rule.POSITIONS, 1), *book.rules):
+        queues.rules[rule] = value
+    state.accounts.limits = dict(book.limits)
+    state.accounts.positions = {(account, _NUMBER): position for account, position in book.positions}
+    state.last_order_id = state.last_turn = len(book.orders)
+    pairs = [
+        (known, Order(0, instrument=_NUMBER, place=place, **{field: getattr(known, field) for field in _COMMON}))
+        for place, known in enumerate(book.orders, 1)
+    ]
+    for order_id, (_, order) in enumerate(sorted(pairs, key=lambda pair: pair[0].age), 1):
+        order.order_id = order_id
+        state.open(order)
+    for known, order in pairs:
+        queues.add(order)
+        if known.is_top:
+            queues.rules[_TOPS[order.side - 1]] = order.order_id
+        if leg := state.find(order.account, known.oco_leg):
+            order.oco_leg = leg.order_id
+    for known, order in sorted(pairs, key=lambda pair: pair[0].turn):
+        queues.trail(order, known.mark, known.distance)
+    return books
 
 
-def _book(engine: ReferenceEngine) -> Book:
-    orders = sorted(engine.orders, key=lambda order: (order.side, order.rank))
-    orders += sorted(engine.waiting, key=lambda order: order.stop_rank)
-    orders += sorted(engine.unseen, key=lambda order: order.place)
-    turns = sorted(order.turn for order in orders if order.distance)
-    ages = sorted(order.order_id for order in orders if order.expire_time)
-    tops = [engine.rules.get(_NUMBER, rule) for rule in _TOPS]
-    net = ((account, sums[0] - sums[2]) for (account, _), sums in engine.accounts.positions.items())
+def _book(state: State) -> Book:
+    queues, accounts = state.books[_NUMBER], state.accounts
+    sides = queues.sides.values()
+    orders = [order for side in sides for order in side.displayed] + [order for side in sides for order in side.stops]
+    orders += sorted((order for side in sides for order in side.hidden_orders()), key=lambda order: order.place)
+    turns = [order.order_id for side in sides for order in side.trailing]
+    ages = sorted(order.order_id for order in state.expiries)
+    positions = ((account, _net(position)) for (account, _), position in accounts.positions.items())
     return Book(
-        tuple(_open(order, turns, ages, tops) for order in orders),
-        engine.last_prices[_NUMBER],
-        tuple(sorted(item for item in engine.rules.values.items() if item[0][1] not in _KNOWN)),
-        tuple(sorted(engine.accounts.limits.items())),
-        tuple(engine.rules.steps.get(_NUMBER, ())),
-        tuple(sorted(position for position in net if position[1])),
-        engine.time,
+        tuple(_open(state, order, turns, ages) for order in orders),
+        queues.last_price,
+        tuple(each for each in queues.rules.in_force() if each[0] not in _KNOWN),
+        tuple(sorted(each for each in accounts.limits.items() if each[1])),
+        tuple(queues.rules.steps),
+        tuple(sorted(each for each in positions if each[1] != NO_POSITION)),
+        state.time,
     )
 
 
-def _open(order: ReferenceOrder, turns: list[int], ages: list[int], tops: list[int]) -> BookOrder:
+def _open(state: State, order: Order, turns: list[int], ages: list[int]) -> BookOrder:
     return BookOrder(
         **{field: getattr(order, field) for field in _COMMON},
-        turn=turns.index(order.turn) - len(turns) if order.distance else 0,
+        distance=order.distance,
+        mark=order.mark,
+        turn=turns.index(order.order_id) - len(turns) if order.distance else 0,
         age=ages.index(order.order_id) - len(ages) if order.expire_time else 0,
-        is_top=order.order_id in tops,
-        partner=order.partner.cl_ord_id if order.partner else 0,
+        is_top=state.books[_NUMBER].rules[_TOPS[order.side - 1]] == order.order_id,
+        oco_leg=state.orders[order.oco_leg].cl_ord_id if order.oco_leg else 0,
     )
 
 
-def _rows(reports: bytes) -> tuple[SeenReport, ...]:
-    return tuple(map(_report, unpack_reports(reports)))
+def _net(position: Position) -> Position:
+    """What limits depend on, so that histories that differ only in the rest have equal states."""
+    net = position.bought - position.sold
+    return msgspec.structs.replace(position, bought=net, bought_amount=0, sold=0, sold_amount=0, fees=0)
+
+
+def _rows(answer: tuple[bytes, ...]) -> tuple[SeenReport, ...]:
+    return tuple(map(_report, unpack_reports(b"".join(answer)[ANSWER_HEADER_BYTES:])))
 
 
 def _report(report: ReportRecord) -> SeenReport:
@@ -241,8 +247,9 @@ def _report(report: ReportRecord) -> SeenReport:
 
 
 def _depth(state: Book, levels: int) -> tuple[DepthLevels, DepthLevels]:
-    bids, asks = _engine(state).depth(_NUMBER, levels)
-    return tuple(bids), tuple(asks)
+    books = _books(state)
+    bids, asks = (tuple(books.levels(_NUMBER, side, 0, levels)) for side in Side)
+    return bids, asks
 
 
 def _query(state: Book, call: OrderQuery) -> CallResult:

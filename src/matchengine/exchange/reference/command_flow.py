@@ -12,7 +12,7 @@ from matchengine.exchange import levels
 from matchengine.exchange.full_reports import SELF_TRADE_BITS, WAITS
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.reference.checks import Checks
-from matchengine.exchange.reference.commands import NO_ATTRIBUTES, Command, decode
+from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand, decode
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, Order, limited, trailed
@@ -40,7 +40,7 @@ from matchengine.exchange.types import (
 _AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
 
 
-class OrderEntry:
+class CommandFlow:
     """``senders`` has the account of each command of the last batch, unless that was an operator's."""
 
     def __init__(self, state: State, reports: Reports) -> None:
@@ -67,7 +67,7 @@ class OrderEntry:
                 yield from self._execute(command)
             yield
 
-    def _execute(self, command: Command) -> Iterable[None]:
+    def _execute(self, command: DecodedCommand) -> Iterable[None]:
         if command.type == CommandType.NEW:
             return self._new(command)
         if command.type in _AMENDMENTS:
@@ -86,7 +86,7 @@ class OrderEntry:
             yield
         while (account := timers.first()) is not None and timers.first_key() <= state.time:
             state.accounts.set_timer(account, 0)
-            yield from self._cancel_for_account(Command(CommandType.CANCEL_ALL, account=account))
+            yield from self._cancel_for_account(DecodedCommand(CommandType.CANCEL_ALL, account=account))
             yield
         # Last of all: an order whose time has passed must not trade in an auction that begins now.
         while (rules := state.schedule.first()) and rules[Rule.DUE] <= state.time:
@@ -97,7 +97,7 @@ class OrderEntry:
 
     # --- new orders ------------------------------------------------------------------------
 
-    def _new(self, command: Command) -> Iterator[None]:
+    def _new(self, command: DecodedCommand) -> Iterator[None]:
         state = self._state
         if reason := self._checks.new_order(command):
             self._reports.reject(command, reason)
@@ -117,7 +117,7 @@ class OrderEntry:
         yield from self._enter(command, book, order)
         yield from self._triggers.run(book)
 
-    def _order_of(self, command: Command, book: OrderBook) -> Order:
+    def _order_of(self, command: DecodedCommand, book: OrderBook) -> Order:
         """The order that a command asks for, without an id."""
         time, time_in_force = self._state.time, command.time_in_force
         order = Order(
@@ -142,7 +142,7 @@ class OrderEntry:
             order.expire_time = MAX_INT64 if time > MAX_INT64 - A_DAY else (time // A_DAY + 1) * A_DAY
         return order
 
-    def _find_price(self, command: Command, book: OrderBook, order: Order) -> Reason:
+    def _find_price(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Give a new order the price that it gets from the book; returns why it gets none."""
         if order.peg:
             return Reason.NONE
@@ -164,7 +164,7 @@ class OrderEntry:
             return price
         return rules.rounded(met - 1 if side == BUY else met + 1, side) or price
 
-    def _enter(self, command: Command, book: OrderBook, order: Order) -> Iterator[None]:
+    def _enter(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
         """Let an accepted order trade, wait, or end."""
         matching, given = self._matching, command.attributes or NO_ATTRIBUTES
         if command.time_in_force == TimeInForce.FOK and not (yield from matching.can_fill(book, order, order.leaves)):
@@ -190,7 +190,7 @@ class OrderEntry:
         else:
             matching.rest(book, order)
 
-    def _take(self, command: Command, book: OrderBook, order: Order) -> Generator[None, None, Reason]:
+    def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Generator[None, None, Reason]:
         """As :meth:`Matching.take`, unless the order waits or is post-only: hidden orders give way to that."""
         limit = book.taking_price(order)
         if order.stop or command.is_post_only or (order.peg and not limit):
@@ -199,7 +199,7 @@ class OrderEntry:
 
     # --- amendments ------------------------------------------------------------------------
 
-    def _amend(self, command: Command) -> Iterator[None]:
+    def _amend(self, command: DecodedCommand) -> Iterator[None]:
         checks, matching, named = self._checks, self._matching, command.orig_cl_ord_id
         # Who may not act for an account learns nothing of its orders.
         if checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
@@ -229,7 +229,7 @@ class OrderEntry:
             matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else Reason.NONE, named)
         yield from self._triggers.run(book)
 
-    def _replace(self, command: Command, book: OrderBook, order: Order) -> Iterator[None]:
+    def _replace(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
         state, matching, named = self._state, self._matching, command.orig_cl_ord_id
         price, leaves = command.replacement(order)
         # Price-time priority: an order that asks for more, or at another price, goes to the end of the queue.
@@ -258,7 +258,7 @@ class OrderEntry:
         elif order.leaves:
             matching.rest(book, order)
 
-    def _take_choices(self, command: Command, order: Order) -> None:
+    def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Those of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
         level = self._state.level
         if (order.peg and level >= levels.AMENDED_PREVENTION) or (
@@ -273,7 +273,7 @@ class OrderEntry:
 
     # --- mass cancellations ----------------------------------------------------------------
 
-    def _mass_cancel(self, command: Command) -> Iterator[None]:
+    def _mass_cancel(self, command: DecodedCommand) -> Iterator[None]:
         state = self._state
         timer = command.attributes if state.level >= levels.CANCEL_TIMERS else None
         if reason := self._checks.mass_cancel(command, is_timed=timer is not None):
@@ -284,13 +284,13 @@ class OrderEntry:
         else:
             yield from self._cancel_for_account(command)
 
-    def _cancel_for_account(self, command: Command) -> Iterator[None]:
+    def _cancel_for_account(self, command: DecodedCommand) -> Iterator[None]:
         counts = yield from self._cancel_many(command, self._state.orders_of(command.account))
         self._reports.all_canceled(command, sum(counts.values()))
         for instrument in sorted(counts):
             yield from self._triggers.run(self._state.books[instrument])
 
-    def _cancel_many(self, command: Command, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
+    def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
         """Cancel those in the command's instrument and side, by rank; returns how many each instrument has lost."""
         # A heap, because a sort could not pause.
         wanted: list[tuple[tuple[int, ...], int]] = []
@@ -311,7 +311,7 @@ class OrderEntry:
 
     # --- operators -------------------------------------------------------------------------
 
-    def _operate(self, command: Command) -> Iterator[None]:
+    def _operate(self, command: DecodedCommand) -> Iterator[None]:
         if command.type == CommandType.SET_LIMIT:
             yield from self._set_limit(command)
             return
@@ -323,7 +323,7 @@ class OrderEntry:
         yield from self._cancel_many(command, book) if is_cancel else self._set_rule(command, book)
         yield from self._triggers.run(book)
 
-    def _set_rule(self, command: Command, book: OrderBook) -> Iterator[None]:
+    def _set_rule(self, command: DecodedCommand, book: OrderBook) -> Iterator[None]:
         rules, rule, value = book.rules, command.side, command.price
         if rule == Rule.PHASE:
             yield from self._phases.begin(book, Phase(value))
@@ -337,7 +337,7 @@ class OrderEntry:
             if rule >= Rule.CONTINUOUS_AT:
                 rules.plan(self._state.time)
 
-    def _set_limit(self, command: Command) -> Iterator[None]:
+    def _set_limit(self, command: DecodedCommand) -> Iterator[None]:
         if reason := self._checks.limit(command):
             self._reports.reject(command, reason)
             return
@@ -347,7 +347,7 @@ class OrderEntry:
             yield from self._cancel_for_account(replace(command, side=0))
 
 
-def _distance(command: Command) -> int:
+def _distance(command: DecodedCommand) -> int:
     """That of a trailing stop, as :class:`Order` has it."""
     given = command.attributes or NO_ATTRIBUTES
     return -given.stop_price if given.trail == Trail.PERCENT else given.stop_price
