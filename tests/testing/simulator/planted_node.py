@@ -173,7 +173,7 @@ NODE = (
     Planted("restored orders do not end", "", "state-machine safety",
             around(ExchangeSnapshotReader, "endings", passed_over), (F.SUCCESSION,),
             habits=steady_short, seed=1),
-    Planted("the rules of instruments are not restored", "", "clear stop",
+    Planted("the rules of instruments are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "rules", passed_over), (F.SUCCESSION,),
             habits=steady_short, seed=3),
     Planted("cancellations at a later time are not restored", "", "state-machine safety",
