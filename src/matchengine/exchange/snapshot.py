@@ -60,7 +60,7 @@ from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, Position
-from matchengine.exchange.types import MAX_INT64, MAX_RANGES, Limit, Rule
+from matchengine.exchange.types import MAX_RANGES, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
@@ -95,6 +95,9 @@ ORDER: Final = Struct("<QQIqqq")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
+#: No exchange counts or trades this much.  Beyond it, the kernel's integers could overflow with the next commands.
+_MAX_COUNT: Final = 2**62 - 1
+_MAX_SUM: Final = 2**190 - 1
 _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
 
 
@@ -134,8 +137,7 @@ class ExchangeSnapshotReader:
         self.gateway_sessions = read_sessions(self._reader.take, self.level) if has_sessions else GatewaySessions()
         counters: tuple[int, int, int] = self._unpack(_COUNTERS)
         self.last_order_id, self.last_trade_id, self._instruments = counters
-        # The kernel counts in signed 64-bit integers.
-        if max(self.last_order_id, self.last_trade_id) > MAX_INT64:
+        if max(self.last_order_id, self.last_trade_id) > _MAX_COUNT:
             raise ValueError(
                 f"snapshot: order id {self.last_order_id} or trade id {self.last_trade_id} leaves no next one"
             )
@@ -184,7 +186,7 @@ class ExchangeSnapshotReader:
         """(sequence, last price) of each instrument; both are 0 at level 0."""
         for _ in range(self._instruments):
             sequence, last_price = self._unpack(_BOOK) if self.level >= levels.SEQUENCES else (0, 0)
-            if min(sequence, last_price) < 0:
+            if not 0 <= sequence <= _MAX_COUNT or last_price < 0:
                 raise ValueError(f"snapshot: an instrument has the sequence {sequence} and the last price {last_price}")
             yield sequence, last_price
 
@@ -193,7 +195,7 @@ class ExchangeSnapshotReader:
         # An account may have limits before its first report.
         least = 0 if self.level >= levels.RULES_AND_LIMITS else 1
         for account, sequence in self._records(ACCOUNT, levels.SEQUENCES):
-            if sequence < least or account in self._accounts:
+            if not least <= sequence <= _MAX_COUNT or account in self._accounts:
                 raise ValueError(f"snapshot: account {account} appears twice, or has the sequence {sequence}")
             self._accounts.add(account)
             yield account, sequence
@@ -228,7 +230,8 @@ class ExchangeSnapshotReader:
         seen = set()
         for account, limit, value in self._records(LIMIT, levels.RULES_AND_LIMITS):
             key = account << 32 | limit
-            if account not in self._accounts or not 0 < value <= HIGHEST_LIMITS.get(limit, 0) or key in seen:
+            highest = _MAX_COUNT if limit == Limit.RATE else HIGHEST_LIMITS.get(limit, 0)
+            if account not in self._accounts or not 0 < value <= highest or key in seen:
                 raise ValueError(f"snapshot: account {account} cannot have the limit {limit} with {value}")
             seen.add(key)
             if limit == Limit.ORDERS:
@@ -244,12 +247,8 @@ class ExchangeSnapshotReader:
         for account, instrument, *fields in self._records(_WHOLE_POSITION, levels.RULES_AND_LIMITS):
             limits, sums = fields[:-_SUMS], [int.from_bytes(each, "little") for each in fields[-_SUMS:]]
             key = account << 32 | instrument
-            if (
-                account not in self._accounts
-                or not 0 < instrument <= self._instruments
-                or min(limits) < 0
-                or key in seen
-            ):
+            is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
+            if not is_new or min(limits) < 0 or max(sums) > _MAX_SUM:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
             yield account, instrument, Position(*sums, *limits)
@@ -279,7 +278,7 @@ class ExchangeSnapshotReader:
     def turn(self) -> int:
         """How many turns hidden orders have had."""
         last_turn: int = self._unpack(_TURN)[0] if self.level >= levels.HIDDEN_ORDERS else 0
-        if last_turn < 0:
+        if not 0 <= last_turn <= _MAX_COUNT:
             raise ValueError(f"snapshot: hidden orders cannot have had {last_turn} turns")
         return last_turn
 
