@@ -8,7 +8,7 @@ import msgspec
 
 from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.queries import Position
-from matchengine.exchange.reference.orders import BUY, Order
+from matchengine.exchange.reference.orders import BUY, NO_REASON, Order
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.types import Limit, Reason
 
@@ -84,13 +84,13 @@ class Accounts:
         """Count a new order or a change, unless the account has sent too many within this second."""
         most = self.limit(account, Limit.MAX_RATE)
         if not most:
-            return Reason.NONE
+            return NO_REASON
         if self.limit(account, Limit.SECOND) != time // _SECOND_NS:
             self.limits[account, Limit.SECOND], self.limits[account, Limit.RATE] = time // _SECOND_NS, 0
         if (sent := self.limit(account, Limit.RATE)) >= most:
             return Reason.TOO_FAST
         self.limits[account, Limit.RATE] = sent + 1
-        return Reason.NONE
+        return NO_REASON
 
     # --- reserve ---------------------------------------------------------------------------
 

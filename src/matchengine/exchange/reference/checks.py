@@ -1,4 +1,4 @@
-"""Check: why a command is rejected, or Reason.NONE.
+"""Check: why a command is rejected, or NO_REASON.
 
 The order of the rules is part of the replicated behaviour, because only the first broken one is reported.
 """
@@ -14,9 +14,9 @@ from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.codec import Attributes
 from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
-from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand
+from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, DecodedCommand
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, SELL, WHOLE_PRICE, Order, opposite
+from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, WHOLE_PRICE, Order, opposite
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import (
     GATEWAY_REASONS,
@@ -39,6 +39,7 @@ from matchengine.exchange.types import (
 #: The exchange keeps these itself: no command sets them.
 _KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK)
 _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
+_ORD_TYPES: Final = frozenset(OrdType)
 _PEGS: Final = frozenset(Peg)
 
 
@@ -51,7 +52,7 @@ class Checks:
     def gateway(self, command: DecodedCommand) -> Reason:
         """What a gateway or the grants have found; it comes before all other rules."""
         if not command.invalid:
-            return Reason.NONE
+            return NO_REASON
         if command.invalid == Reason.ACCOUNT_NOT_GRANTED and self._state.level >= levels.GRANTS:
             return Reason.ACCOUNT_NOT_GRANTED
         return Reason(command.invalid) if command.invalid in GATEWAY_REASONS else Reason.UNKNOWN_COMMAND
@@ -76,17 +77,17 @@ class Checks:
             return Reason.UNKNOWN_INSTRUMENT
         if command.side not in (BUY, SELL):
             return Reason.INVALID_SIDE
-        if not OrdType.MARKET <= command.ord_type <= (OrdType.LIMIT if is_basic else OrdType.STOP_LIMIT):
+        if command.ord_type not in _ORD_TYPES or (is_basic and command.is_stop):
             return Reason.INVALID_ORD_TYPE
-        return Reason.NONE if self._has_time_in_force(command) else Reason.INVALID_TIME_IN_FORCE
+        return NO_REASON if self._has_time_in_force(command) else Reason.INVALID_TIME_IN_FORCE
 
     def _has_time_in_force(self, command: DecodedCommand) -> bool:
         level, time_in_force = self._state.level, command.time_in_force
         if level < levels.ORDER_ATTRIBUTES:
             return time_in_force in (TimeInForce.GTC, TimeInForce.IOC)
-        if time_in_force in (TimeInForce.GTC, TimeInForce.DAY, TimeInForce.GTD):
+        if time_in_force in LASTING:
             return True
-        if time_in_force in (TimeInForce.IOC, TimeInForce.FOK):
+        if time_in_force in IMMEDIATE:
             return not command.is_stop
         is_for_auction = time_in_force in (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
         return is_for_auction and level >= levels.RULES_AND_LIMITS and command.ord_type == OrdType.LIMIT
@@ -99,7 +100,7 @@ class Checks:
             return Reason.PRICE_NEGATIVE
         elif not command.price and not (command.attributes and command.attributes.peg):
             return Reason.PRICE_ZERO
-        return _fault_of_quantity(command.quantity) or (Reason.NONE if command.cl_ord_id else Reason.INVALID_CL_ORD_ID)
+        return _fault_of_quantity(command.quantity) or (NO_REASON if command.cl_ord_id else Reason.INVALID_CL_ORD_ID)
 
     def _attributes(self, command: DecodedCommand) -> Reason:
         given = command.attributes or NO_ATTRIBUTES
@@ -114,7 +115,7 @@ class Checks:
             return Reason.INVALID_EXPIRE_TIME
         if (given.peg or given.peg_offset) and not self._can_peg(command, given):
             return Reason.INVALID_PEG
-        return Reason.NONE
+        return NO_REASON
 
     def _has_too_many_parts(self, quantity: int, display: int) -> bool:
         return self._state.level >= levels.BOUNDED_ICEBERGS and quantity > display * MAX_PARTS > 0
@@ -140,7 +141,7 @@ class Checks:
             return Reason.TOO_MANY_ACCOUNTS
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
-        return Reason.NONE if self._fits_phase(command) else Reason.NOT_IN_THIS_PHASE
+        return NO_REASON if self._fits_phase(command) else Reason.NOT_IN_THIS_PHASE
 
     def _is_one_too_many(self, account: int) -> bool:
         accounts = self._state.accounts
@@ -149,7 +150,7 @@ class Checks:
         return self._state.level >= levels.BOUNDED_ACCOUNTS and account in accounts.excess
 
     def _is_delisted(self, instrument: int) -> bool:
-        return instrument != 0 and self._state.books[instrument].rules[Rule.PHASE] == Phase.DELISTED
+        return instrument != 0 and self._state.books[instrument].rules.is_delisted
 
     def _fits_phase(self, command: DecodedCommand) -> bool:
         rules, given = self._state.books[command.instrument].rules, command.attributes
@@ -198,6 +199,8 @@ class Checks:
                 return Reason.AMOUNT_OUT_OF_LIMITS
             if 0 < position.max_position < exposure:
                 return Reason.POSITION_OUT_OF_LIMITS
+        if not accounts.limits:
+            return NO_REASON
         if accounts.limit(order.account, Limit.BLOCKED):
             return Reason.ACCOUNT_BLOCKED
         if is_new and 0 < accounts.limit(order.account, Limit.MAX_ORDERS) <= len(state.orders_of(order.account)):
@@ -206,7 +209,7 @@ class Checks:
 
     def _post_only(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         price = command.is_post_only and not order.stop and book.taking_price(order)
-        return Reason.POST_ONLY_WOULD_TRADE if price and self.would_take(book, order.side, price) else Reason.NONE
+        return Reason.POST_ONLY_WOULD_TRADE if price and self.would_take(book, order.side, price) else NO_REASON
 
     def would_take(self, book: OrderBook, side: int, price: int) -> int:
         """The price of the first order for which a post-only order cannot have this one, or 0."""
@@ -235,7 +238,7 @@ class Checks:
             return self._replaced_numbers(command, order) or self._replaced_order(command, order)
         if command.flags:
             return Reason.INVALID_FLAGS
-        return _fault_of_quantity(command.quantity) if command.type == CommandType.REDUCE else Reason.NONE
+        return _fault_of_quantity(command.quantity) if command.type == CommandType.REDUCE else NO_REASON
 
     def _replaced_numbers(self, command: DecodedCommand, order: Order) -> Reason:
         is_basic = self._state.level < levels.ORDER_ATTRIBUTES
@@ -247,7 +250,7 @@ class Checks:
         elif command.price <= 0:
             return Reason.PRICE_NEGATIVE if command.price else Reason.PRICE_ZERO
         if command.flags & OrderFlag.KEEP_QUANTITY:
-            return Reason.QUANTITY_NOT_ALLOWED if command.quantity else Reason.NONE
+            return Reason.QUANTITY_NOT_ALLOWED if command.quantity else NO_REASON
         # The whole quantity of an order, filled part included, must fit into 64 bits.
         if command.replacement(order)[1] + order.cum > MAX_INT64:
             return Reason.QUANTITY_OVERFLOW
@@ -268,7 +271,7 @@ class Checks:
             return Reason.PRICE_NOT_ALLOWED
         if leaves > order.leaves and self._has_too_many_parts(leaves, order.display):
             return Reason.INVALID_DISPLAY_QUANTITY
-        return Reason.NONE
+        return NO_REASON
 
     def replacement(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Why the instrument, its book or the account does not take a REPLACE that does more than to reduce."""
@@ -288,7 +291,7 @@ class Checks:
     def mass_cancel(self, command: DecodedCommand, *, is_timed: bool) -> Reason:
         """The rules for an account that cancels its orders, now or at a later time."""
         state = self._state
-        if reason := self._scope(command) or (self._timer(command) if is_timed else Reason.NONE):
+        if reason := self._scope(command) or (self._timer(command) if is_timed else NO_REASON):
             return reason
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
@@ -296,7 +299,7 @@ class Checks:
         takes_room = is_timed or command.account not in state.accounts.sequences
         if state.level >= levels.BOUNDED_ACCOUNTS and takes_room and self._is_one_too_many(command.account):
             return Reason.TOO_MANY_ACCOUNTS
-        return Reason.NONE
+        return NO_REASON
 
     def operator_cancel(self, command: DecodedCommand) -> Reason:
         """The rules for an operator who cancels the orders of all accounts in an instrument."""
@@ -304,10 +307,10 @@ class Checks:
             return reason
         if not command.instrument:
             return Reason.UNKNOWN_INSTRUMENT
-        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
+        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else NO_REASON
 
     def _scope(self, command: DecodedCommand) -> Reason:
-        return self._target(command) or (Reason.NONE if command.side in (0, BUY, SELL) else Reason.INVALID_SIDE)
+        return self._target(command) or (NO_REASON if command.side in (0, BUY, SELL) else Reason.INVALID_SIDE)
 
     def _target(self, command: DecodedCommand) -> Reason:
         """The rules for a command without flags that names an instrument, or all (0)."""
@@ -315,14 +318,14 @@ class Checks:
             return reason
         if command.flags:
             return Reason.INVALID_FLAGS
-        return Reason.UNKNOWN_INSTRUMENT if command.instrument > len(self._state.books) else Reason.NONE
+        return Reason.UNKNOWN_INSTRUMENT if command.instrument > len(self._state.books) else NO_REASON
 
     def _timer(self, command: DecodedCommand) -> Reason:
         """Only a whole account can have one."""
         delay = (command.attributes or NO_ATTRIBUTES).expire_time
         if command.instrument or command.side or command.attributes != Attributes(expire_time=delay):
             return Reason.TERMS_NOT_ALLOWED
-        return Reason.NONE if 0 <= delay <= MAX_INT64 - self._state.time else Reason.INVALID_EXPIRE_TIME
+        return NO_REASON if 0 <= delay <= MAX_INT64 - self._state.time else Reason.INVALID_EXPIRE_TIME
 
     # --- rules and limits ------------------------------------------------------------------
 
@@ -336,7 +339,7 @@ class Checks:
         is_kept = rule in _KEPT_RULES or (rule == Rule.PHASE and value == Phase.DELISTED)
         if is_kept or not is_rule_value(rule, value, self._state.level):
             return Reason.INVALID_RULE
-        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else Reason.NONE
+        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else NO_REASON
 
     def limit(self, command: DecodedCommand) -> Reason:
         """The rules for a SET_LIMIT."""
@@ -347,7 +350,7 @@ class Checks:
             return Reason.INVALID_LIMIT
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
-        return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else Reason.NONE
+        return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else NO_REASON
 
 
 def _has_flags_of_new(command: DecodedCommand) -> bool:
@@ -362,5 +365,5 @@ def _is_trail(given: Attributes) -> bool:
 
 def _fault_of_quantity(quantity: int) -> Reason:
     if quantity > 0:
-        return Reason.NONE
+        return NO_REASON
     return Reason.QUANTITY_NEGATIVE if quantity else Reason.QUANTITY_ZERO

@@ -15,7 +15,7 @@ from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand, decode
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, Order, limited, trailed
+from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, NO_REASON, Order, limited, trailed
 from matchengine.exchange.reference.phases import Phases
 from matchengine.exchange.reference.reports import CHOICES, Reports
 from matchengine.exchange.reference.state import State
@@ -29,7 +29,6 @@ from matchengine.exchange.types import (
     Limit,
     OrderFlag,
     OrdStatus,
-    OrdType,
     Phase,
     Reason,
     Rule,
@@ -58,9 +57,10 @@ class CommandFlow:
         if 0 < self._state.next_end() <= self._state.time:
             yield from self._pass_time()
             self._reports.end_notices()
+        is_of_operator = batch[1] == KIND_RULES
         for position, command in enumerate(decode(batch, self._state.level)):
             self._reports.position = position
-            if batch[1] == KIND_RULES:
+            if is_of_operator:
                 yield from self._operate(command)
             else:
                 self.senders.append(command.account)
@@ -81,7 +81,7 @@ class CommandFlow:
         state, timers = self._state, self._state.accounts.timers
         while (order := state.expiries.first()) and order.expire_time <= state.time:
             book = state.books[order.instrument]
-            self._matching.expire(book, order, Reason.NONE)
+            self._matching.expire(book, order, NO_REASON)
             yield from self._triggers.run(book)
             yield
         while (account := timers.first()) is not None and timers.first_key() <= state.time:
@@ -122,7 +122,7 @@ class CommandFlow:
         time, time_in_force = self._state.time, command.time_in_force
         order = Order(
             0, command.account, command.cl_ord_id, command.instrument, command.side, command.price, command.quantity,
-            self_trade=command.self_trade, is_immediate=time_in_force == TimeInForce.IOC or not command.has_limit,
+            self_trade=command.self_trade, is_immediate=not command.has_limit,
             entry_time=time, ord_type=command.ord_type, time_in_force=time_in_force, flags=command.flags & CHOICES,
         )  # fmt: skip
         if given := command.stated_attributes:
@@ -131,6 +131,14 @@ class CommandFlow:
             order.flags |= WAITS if given.stop_price else 0
             if command.floating_peg:
                 order.peg, order.peg_offset = given.peg, given.peg_offset
+        if time_in_force != TimeInForce.GTC:
+            self._limit_in_time(book, order)
+        return order
+
+    def _limit_in_time(self, book: OrderBook, order: Order) -> None:
+        """Give a new order what follows from its time in force."""
+        time, time_in_force = self._state.time, order.time_in_force
+        order.is_immediate |= time_in_force == TimeInForce.IOC
         is_for_today = time_in_force == TimeInForce.DAY
         if time_in_force == TimeInForce.AT_THE_OPENING:
             order.is_for_auction, order.is_for_opening = True, self._state.level >= levels.SEPARATE_AUCTIONS
@@ -140,12 +148,11 @@ class CommandFlow:
             is_for_today = bool(order.peg) or self._state.level >= levels.SEPARATE_AUCTIONS
         if is_for_today:
             order.expire_time = MAX_INT64 if time > MAX_INT64 - A_DAY else (time // A_DAY + 1) * A_DAY
-        return order
 
     def _find_price(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Give a new order the price that it gets from the book; returns why it gets none."""
         if order.peg:
-            return Reason.NONE
+            return NO_REASON
         if (given := command.attributes) and given.peg:
             price = book.pegged(order.side, given.peg, given.peg_offset)
             order.price = price and book.rules.rounded(limited(order.side, price, command.price), order.side)
@@ -153,7 +160,7 @@ class CommandFlow:
                 return Reason.NO_PRICE_FOR_PEG
         if command.is_post_only:
             order.price = self._passive_price(book, order.side, order.price)
-        return Reason.NONE
+        return NO_REASON
 
     def _passive_price(self, book: OrderBook, side: int, price: int) -> int:
         """The next price at which a post-only order does not trade, if the instrument wants that."""
@@ -183,10 +190,8 @@ class CommandFlow:
             return
         if stopped:
             matching.cancel(order, stopped)
-        elif command.ord_type == OrdType.MARKET:
-            matching.cancel(order, Reason.MARKET_REMAINDER)
-        elif command.time_in_force == TimeInForce.IOC:
-            matching.cancel(order, Reason.IOC_REMAINDER)
+        elif order.is_immediate and not order.stop:
+            matching.cancel(order, Reason.IOC_REMAINDER if order.price else Reason.MARKET_REMAINDER)
         else:
             matching.rest(book, order)
 
@@ -194,7 +199,7 @@ class CommandFlow:
         """As :meth:`Matching.take`, unless the order waits or is post-only: hidden orders give way to that."""
         limit = book.taking_price(order)
         if order.stop or command.is_post_only or (order.peg and not limit):
-            return Reason.NONE
+            return NO_REASON
         return (yield from self._matching.take(book, order, limit, command.self_trade))
 
     # --- amendments ------------------------------------------------------------------------
@@ -226,7 +231,7 @@ class CommandFlow:
             self._reports.order(order, ExecType.REPLACED, order.status, named=named)
         else:
             matching.withdraw(book, order)
-            matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else Reason.NONE, named)
+            matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else NO_REASON, named)
         yield from self._triggers.run(book)
 
     def _replace(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
@@ -304,7 +309,7 @@ class CommandFlow:
         while wanted:
             order = self._state.orders[heapq.heappop(wanted)[1]]
             self._matching.withdraw(self._state.books[order.instrument], order)
-            self._matching.cancel(order, Reason.NONE, command.orig_cl_ord_id)
+            self._matching.cancel(order, NO_REASON, command.orig_cl_ord_id)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
             yield
         return counts

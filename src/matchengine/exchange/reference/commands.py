@@ -15,8 +15,8 @@ NO_ATTRIBUTES: Final = Attributes()
 
 _STOPS: Final = (OrdType.STOP, OrdType.STOP_LIMIT)
 _LIMITS: Final = (OrdType.LIMIT, OrdType.STOP_LIMIT)
-_LASTING: Final = (TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD)
-_IMMEDIATE: Final = (TimeInForce.IOC, TimeInForce.FOK)
+LASTING: Final = (TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD)
+IMMEDIATE: Final = (TimeInForce.IOC, TimeInForce.FOK)
 
 
 class DecodedCommand(CommandRecord, frozen=True, gc=False):
@@ -25,12 +25,12 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
     @property
     def self_trade(self) -> int:
         """The three bits of the flags that are a SelfTrade."""
-        return self.flags // OrderFlag.SELF_TRADE % 8
+        return self.flags and self.flags // OrderFlag.SELF_TRADE % 8
 
     @property
     def is_post_only(self) -> bool:
         """Whether the order must not trade at once."""
-        return self.flags & OrderFlag.POST_ONLY != 0
+        return bool(self.flags and self.flags & OrderFlag.POST_ONLY)
 
     @property
     def is_stop(self) -> bool:
@@ -45,12 +45,12 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
     @property
     def lasts(self) -> bool:
         """Whether the order waits in the book or for its stop price, beyond any auction."""
-        return self.ord_type != OrdType.MARKET and self.time_in_force in _LASTING
+        return self.ord_type != OrdType.MARKET and self.time_in_force in LASTING
 
     @property
     def can_rest(self) -> bool:
         """Whether a remainder stays in the book."""
-        return self.has_limit and self.time_in_force not in _IMMEDIATE
+        return self.has_limit and self.time_in_force not in IMMEDIATE
 
     @property
     def floating_peg(self) -> int:
@@ -73,10 +73,10 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
 def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
     """The commands of a batch, each with those attributes before it that the level knows."""
-    attributes = None
+    attributes, kind_of_attributes = None, CommandType.TERMS if level >= levels.ORDER_ATTRIBUTES else None
     for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
         kind, side, how, *others = COMMAND.unpack_from(batch, start)
-        if kind != CommandType.TERMS or level < levels.ORDER_ATTRIBUTES:
+        if kind != kind_of_attributes:
             yield DecodedCommand(kind, side, how % 16, how // 16, *others, attributes=attributes)  # type: ignore[misc]
             attributes = None
         elif level < levels.LINKED_ORDERS:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import Liquidity
 from matchengine.exchange.reference.order_book import OrderBook, PegPrices
-from matchengine.exchange.reference.orders import BUY, Order, nearest_stop, opposite, price_key
+from matchengine.exchange.reference.orders import BUY, NO_REASON, Order, nearest_stop, opposite, price_key
 from matchengine.exchange.reference.reports import Fill, Reports
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import (
@@ -98,7 +98,7 @@ class Matching:
 
     def take(self, book: OrderBook, taker: Order, limit: int, self_trade: int) -> Generator[None, None, Reason]:
         """Trade up to a price (0: any); returns the rule for which the rest has to be cancelled, or none."""
-        side, stopped = opposite(taker.side), Reason.NONE
+        side, stopped = opposite(taker.side), NO_REASON
         # What the taker does to the best prices does not move the orders that it meets.
         pegs = book.peg_prices(side, self._state.level)
         if book.first_maker(side, pegs, limit):
@@ -131,7 +131,7 @@ class Matching:
                 yield
             else:
                 yield from self._fill(book, taker, maker, abs(key), min(taker.leaves, maker.shown))
-        return Reason.NONE
+        return NO_REASON
 
     def reach(self, book: OrderBook, taker: Order, limit: int) -> Reach:
         """How far the rules let a taker with a limit (0: none) trade."""
@@ -162,9 +162,9 @@ class Matching:
         takes_part = not taker.is_immediate and not taker.peg and not book.rules[Rule.CANCEL_BEYOND_BAND]
         if takes_part or self._state.level < levels.CANCELLING_BANDS:
             self.set_phase(book, Phase.VOLATILITY_AUCTION)
-            return Reason.NONE
+            return NO_REASON
         # A hidden order waits behind the other side.
-        return Reason.NONE if taker.peg else Reason.BEYOND_BAND
+        return NO_REASON if taker.peg else Reason.BEYOND_BAND
 
     def set_phase(self, book: OrderBook, phase: Phase) -> None:
         """Let an instrument have a phase, without any effect on its orders."""
@@ -295,7 +295,7 @@ class Matching:
             fee_rate = book.rules[Rule.TAKER_FEE if liquidity == Liquidity.TAKER else Rule.MAKER_FEE]
             booking = self._state.accounts.settle(order, price, quantity, fee_rate)
         status = OrdStatus.PARTIALLY_FILLED if order.leaves else OrdStatus.FILLED
-        reason = Reason.AUCTION if liquidity == Liquidity.AUCTION else Reason.NONE
+        reason = Reason.AUCTION if liquidity == Liquidity.AUCTION else NO_REASON
         fill = Fill(trade_id, price, quantity, liquidity, booking)
         self._reports.order(order, ExecType.TRADE, status, reason, fill=fill)
 

@@ -7,15 +7,17 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange.codec import Attributes
-from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Side, TimeInForce
+from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Reason, Side, TimeInForce
 
 #: Stands in the place of a peg for an order that waits for the closing auction.
 FOR_CLOSE: Final = FLOATING + TimeInForce.AT_THE_CLOSE
 #: A whole price in the hundredths of a percent by which a stop may trail.
 WHOLE_PRICE: Final = 10_000
 
+# Python 3.11 needs ten times as long for a member of an enum as for a name, and each command asks for these often.
 BUY: Final = int(Side.BUY)
 SELL: Final = int(Side.SELL)
+NO_REASON: Final = Reason.NONE
 
 
 # No order refers to another one, so the garbage collector need not visit a million of them.

@@ -13,7 +13,7 @@ from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, SELL
 from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import ExecType, OrdStatus, Phase, Reason, Rule
+from matchengine.exchange.types import ExecType, Phase, Reason, Rule
 
 #: In which phases orders for the opening and those for the close stay in the book.
 OPENING: Final = (Phase.PRE_OPEN, Phase.OPENING_AUCTION)
@@ -72,5 +72,5 @@ class Phases:
                 self._state.set_expiry(order, 0)
             self._matching.rest(book, order)
             if self._state.level >= levels.REPORTED_ADMISSIONS:
-                self._reports.order(order, ExecType.TRIGGERED, OrdStatus.NEW)
+                self._reports.order(order, ExecType.TRIGGERED, order.status)
             yield

@@ -18,7 +18,7 @@ from matchengine.exchange.full_reports import (
 )
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_ORDERS, REPORT
 from matchengine.exchange.reference.commands import DecodedCommand
-from matchengine.exchange.reference.orders import BUY, SELL, Order
+from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdStatus, Reason, UpdateAction
 
@@ -93,7 +93,7 @@ class Reports:
         order: Order,
         exec_type: ExecType,
         status: OrdStatus,
-        reason: Reason = Reason.NONE,
+        reason: Reason = NO_REASON,
         *,
         named: int = 0,
         fill: Fill = _NO_FILL,
@@ -112,7 +112,7 @@ class Reports:
     def all_canceled(self, command: DecodedCommand, count: int) -> None:
         """Answer a mass cancellation."""
         report = (
-            ExecType.ALL_CANCELED, OrdStatus.CANCELED, command.side, Reason.NONE, self.position, command.instrument,
+            ExecType.ALL_CANCELED, OrdStatus.CANCELED, command.side, NO_REASON, self.position, command.instrument,
             command.account, 0, command.cl_ord_id, command.orig_cl_ord_id, 0, 0, 0, 0, 0, count,
         )  # fmt: skip
         self._write(report, _NO_ORDER, self._number(command.instrument, command.account))
@@ -145,7 +145,7 @@ class Reports:
     def status(self, order: Order, index: int) -> bytes:
         """The full report that tells the state of an open order."""
         report = (
-            ORDER_STATUS, order.status, order.side, Reason.NONE, 0, order.instrument, order.account, order.order_id,
+            ORDER_STATUS, order.status, order.side, NO_REASON, 0, order.instrument, order.account, order.order_id,
             order.cl_ord_id, 0, 0, order.price, 0, 0, order.leaves, order.cum,
         )  # fmt: skip
         return self._full(report, order, (0, index, order.update_time), _NO_FILL)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.exchange.layout import MAX_INSTRUMENTS
-from matchengine.exchange.phases import PHASES, AcceptedOrders
-from matchengine.exchange.reference.orders import BUY
+from matchengine.exchange.phases import PHASES
+from matchengine.exchange.reference.orders import BUY, NO_REASON
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Phase, Reason, Rule
 
 #: The rules by which phases begin every day.
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
+_ORDER_LIMITS: Final = slice(Rule.LOW_PRICE, Rule.MAX_AMOUNT + 1)
 
 
 class Rules:
@@ -27,6 +28,7 @@ class Rules:
         self._values = [0] * (max(Rule) + 1)
         #: The tick table, as (from price, step).
         self.steps: list[tuple[int, int]] = []
+        self[Rule.PHASE] = 0
 
     def __getitem__(self, rule: int) -> int:
         return self._values[rule]
@@ -36,6 +38,10 @@ class Rules:
             self._schedule.remove(self._turn(self[rule]), self.instrument)
         if rule == Rule.DUE and value:
             self._schedule.add(self._turn(value), self.instrument, self)
+        if rule == Rule.PHASE:
+            #: Whether orders trade when they come, and which orders the phase accepts.
+            self.is_continuous, self.accepted = value == Phase.CONTINUOUS, PHASES[Phase(value)]
+            self.is_delisted = value == Phase.DELISTED
         if rule == Rule.ANONYMOUS:
             (self._anonymous.add if value else self._anonymous.discard)(self.instrument)
         self._values[rule] = value
@@ -55,16 +61,6 @@ class Rules:
         self[Rule.PHASE], self.steps = Phase.DELISTED, []
 
     # --- phases ----------------------------------------------------------------------------
-
-    @property
-    def is_continuous(self) -> bool:
-        """Whether orders trade when they come."""
-        return self._values[Rule.PHASE] == Phase.CONTINUOUS
-
-    @property
-    def accepted(self) -> AcceptedOrders:
-        """What the instrument accepts in its phase."""
-        return PHASES[Phase(self._values[Rule.PHASE])]
 
     def begin_phase(self, phase: Phase, time: int) -> None:
         """Set the phase, and when it ends if it does so by itself."""
@@ -131,7 +127,7 @@ class Rules:
 
     def fault(self, price: int, valued_at: int, quantity: int, *, is_new: bool) -> Reason:
         """The first limit that an order breaks; what is left of an old order may be below the minimum."""
-        low, high, least, most, least_notional, most_notional = self._values[Rule.LOW_PRICE : Rule.MAX_AMOUNT + 1]
+        low, high, least, most, least_notional, most_notional = self._values[_ORDER_LIMITS]
         if price % self._step(price):
             return Reason.PRICE_OFF_TICK
         if price and not low <= price <= (high or price):
@@ -140,4 +136,4 @@ class Rules:
             return Reason.QUANTITY_OUT_OF_LIMITS
         if (is_new and 0 < price * quantity < least_notional) or 0 < most_notional < valued_at * quantity:
             return Reason.AMOUNT_OUT_OF_LIMITS
-        return Reason.NONE
+        return NO_REASON

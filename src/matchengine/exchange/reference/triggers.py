@@ -11,7 +11,7 @@ from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key, trailed
 from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import ExecType, OrdStatus, Reason
+from matchengine.exchange.types import ExecType, Reason
 
 
 class Triggers:
@@ -58,7 +58,7 @@ class Triggers:
         book.trail(order, 0, 0)
         order.stop, order.is_reached = 0, False
         order.flags &= ~WAITS
-        self._reports.order(order, ExecType.TRIGGERED, OrdStatus.NEW)
+        self._reports.order(order, ExecType.TRIGGERED, order.status)
         matching.end_oco_leg(order)
         # It was valued at its stop price when it came, and the book may be far from that now.
         if book.valued_at(order, self._state.level) > matching.highest_price(book, order):
