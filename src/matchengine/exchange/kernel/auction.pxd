@@ -102,7 +102,6 @@ cdef inline void _close(State* state, const Instrument* instrument) noexcept:
         book.rest(state, order)
         # Only reports move the instrument's sequence, so without one its subscribers miss the order.
         if state.level >= REPORTED_ADMISSIONS:
-            order.description.flags &= ~WAITS
             report.changed(state, order, EXEC_TRIGGERED, 0, 0)
     else:
         state.tasks &= ~AUCTIONING
@@ -130,7 +129,8 @@ cdef inline bint find_price(const State* state, const Instrument* instrument, Au
     """Pair the next two levels; True when the result is there, which is all 0 if no orders cross."""
     cdef Crossing* bids = &found.sides[BUY]
     cdef Crossing* asks = &found.sides[SELL]
-    cdef int64_t bid = -level_at(&state.pools.ladders, bids.level).key, ask = level_at(&state.pools.ladders, asks.level).key
+    cdef int64_t bid = -level_at(&state.pools.ladders, bids.level).key
+    cdef int64_t ask = level_at(&state.pools.ladders, asks.level).key
     cdef uint128_t common = (bids if bids.left < asks.left else asks).left
     if 0 < ask <= bid:
         found.last_bid, found.last_ask = bid, ask
@@ -147,7 +147,10 @@ cdef inline bint find_price(const State* state, const Instrument* instrument, Au
         found.price, found.surplus, found.surplus_side = ask, asks.left, SELL
     elif not _find_even_price(instrument, found, bid, ask):
         # No price lies between the next two levels.  At the bid buyers are left, and at the ask sellers.
-        found.price = _nearest(instrument, bid, ask) if bids.left == asks.left else bid if bids.left < asks.left else ask
+        if bids.left == asks.left:
+            found.price = _nearest(instrument, bid, ask)
+        else:
+            found.price = bid if bids.left < asks.left else ask
         found.surplus, found.surplus_side = common, BUY if found.price == bid else SELL
     return True
 
@@ -162,13 +165,14 @@ cdef inline bint _find_even_price(const Instrument* instrument, AuctionPrice* fo
         if high != found.last_bid:
             return False
         first = high
-    found.price = _nearest(instrument, first, high if high == found.last_bid else max(first, rules.rounded(instrument, BUY, high)))
+    cdef int64_t last = high if high == found.last_bid else max(first, rules.rounded(instrument, BUY, high))
+    found.price = _nearest(instrument, first, last)
     return True
 
 
 cdef inline int64_t _nearest(const Instrument* instrument, int64_t low, int64_t high) noexcept:
     """The price in a range that is nearest to the last trade, without one its middle; rounded up to a step."""
-    cdef int64_t price = min(max(instrument.last_price, low), high) if instrument.last_price else high - (high - low) // 2
+    cdef int64_t price = min(max(instrument.last_price or high - (high - low) // 2, low), high)
     return min(rules.rounded(instrument, SELL, price) or high, high) if low < price < high else price
 
 

@@ -59,7 +59,9 @@ cdef inline uint8_t hidden_peg(const State* state, const Instrument* instrument)
     """What the new order follows or waits for if it will be hidden, or 0."""
     if state.attributes.peg > FLOATING:
         return state.attributes.peg - FLOATING
-    return FOR_CLOSE if time_in_force(&state.command) == AT_THE_CLOSE and instrument.rules[PHASE] != CLOSING_AUCTION else 0
+    if time_in_force(&state.command) == AT_THE_CLOSE and instrument.rules[PHASE] != CLOSING_AUCTION:
+        return FOR_CLOSE
+    return 0
 
 
 cdef inline Order* oco_leg(const State* state) noexcept:
@@ -108,7 +110,9 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
         _reprice_post_only(state, instrument, command.side)
     cdef int64_t stop = stop_price(state, instrument), valued_at = 0
     if instrument.has_rules or position:
-        valued_at = rules.valuation_price(state, instrument, command.side, command.price, stop, state.attributes.peg > FLOATING)
+        valued_at = rules.valuation_price(
+            state, instrument, command.side, command.price, stop, state.attributes.peg > FLOATING
+        )
         reason = _limits_of_instrument(instrument, command, valued_at, True)
         if reason:
             return reason
@@ -176,7 +180,9 @@ cdef inline uint8_t _attributes(const Command* command, const Attributes* given,
         return INVALID_STOP_PRICE
     if given.trail == TRAIL_PERCENT and given.stop_price >= pegs.WHOLE:
         return INVALID_STOP_PRICE
-    if given.display < 0 or (given.display and not _can_rest(command)) or _has_too_many_parts(command.quantity, given.display):
+    if given.display < 0 or (given.display and not _can_rest(command)):
+        return INVALID_DISPLAY_QUANTITY
+    if _has_too_many_parts(command.quantity, given.display):
         return INVALID_DISPLAY_QUANTITY
     if not 0 <= given.min_quantity <= command.quantity:
         return INVALID_MIN_QUANTITY
@@ -295,7 +301,9 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
         _reprice_post_only(state, instrument, order.side)
     cdef uint8_t reason = 0
     if instrument.has_rules or order.position:
-        valued_at = rules.valuation_price(state, instrument, order.side, command.price, terms.stop_price, _is_floating(state, order))
+        valued_at = rules.valuation_price(
+            state, instrument, order.side, command.price, terms.stop_price, _is_floating(state, order)
+        )
         reason = _limits_of_instrument(instrument, command, valued_at, False) or _limits_of_position(
             position_at(state, order.position), command, order.side, valued_at, <int128_t> leaves - order.leaves
         )
@@ -336,8 +344,9 @@ cdef inline uint8_t _limits_of_position(
         return AMOUNT_OUT_OF_LIMITS
     if not position.max_position:
         return 0
-    cdef Sum held = difference(&position.bought if side == BUY else &position.sold, &position.sold if side == BUY else &position.bought)
-    # Open orders have at most 93 bits.  After changes to smaller lots, a position may have so many that only its sign counts.
+    cdef Sum held = difference(&position.lots[side], &position.lots[opposite(side)])
+    # Open orders have at most 93 bits.  After changes to smaller lots, a position may have so many more that only its
+    # sign counts.
     cdef int64_t top = <int64_t> (held.low >> 64) >> 40
     if top != <int64_t> held.high or not -1 <= top <= 0:
         return 0 if <int64_t> held.high < 0 else POSITION_OUT_OF_LIMITS
@@ -444,9 +453,10 @@ cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
 cdef inline int64_t _most_of(Command command) noexcept:
     """The highest value of the rule that a command sets, or -1 if it cannot set it so."""
     cdef uint8_t rule = command.side
+    cdef int64_t phase = command.price
     if rule == PHASE:
-        if command.price in (CONTINUOUS, PRE_OPEN, OPENING_AUCTION, CLOSING_AUCTION, CLOSED, HALTED, VOLATILITY_AUCTION):
-            return command.price
+        if phase in (CONTINUOUS, PRE_OPEN, OPENING_AUCTION, CLOSING_AUCTION, CLOSED, HALTED, VOLATILITY_AUCTION):
+            return phase
     elif rule in (POSITIONS, PRO_RATA, REPRICE_POST_ONLY, TOP_ORDER, ANONYMOUS, CANCEL_BEYOND_BAND):
         return 1
     elif rule in (CONTINUOUS_AT, PRE_OPEN_AT, OPENING_AUCTION_AT, CLOSING_AUCTION_AT, CLOSED_AT):

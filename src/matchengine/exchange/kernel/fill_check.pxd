@@ -58,9 +58,10 @@ cdef inline bint _is_within_reach(const State* state) noexcept:
     cdef const Order* taker = order_at(state, state.taker.order)
     cdef const Level* level = level_at(&state.pools.ladders, state.fill_check.level)
     cdef const Group* group = group_at(state, state.fill_check.group)
+    cdef const Instrument* instrument = instrument_at(state, taker.instrument)
     cdef int64_t key = level.key
     if state.fill_check.group:
-        key = pegs.key_now(instrument_at(state, taker.instrument), &state.taker.market, opposite(taker.side), group, level)
+        key = pegs.key_now(instrument, &state.taker.market, opposite(taker.side), group, level)
     return key and key + state.taker.reach <= 0
 
 
@@ -97,7 +98,8 @@ cdef inline void _look_at_order(State* state) noexcept:
 cdef inline void _end(State* state, bint is_enough) noexcept:
     cdef Order* taker = order_at(state, state.taker.order)
     cdef const Account* account = account_at(state, taker.account)
-    if is_enough and not state.fill_check.is_wary and state.taker.self_trade and (account.open_orders > 1 or account.group):
+    cdef bint may_meet_own = state.taker.self_trade and (account.open_orders > 1 or account.group)
+    if is_enough and may_meet_own and not state.fill_check.is_wary:
         _start(state, True)
         return
     state.tasks &= ~CHECKING_FILL

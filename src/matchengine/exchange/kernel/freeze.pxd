@@ -28,7 +28,8 @@ cdef inline int copy_state(State* copy, const State* state) except -1:
     for number in range(pool_count()):
         copy_pool(pool_at(copy, number), pool_at(state, number))
     copy.level, copy.last_turn, copy.endings, copy.timers = state.level, state.last_turn, state.endings, state.timers
-    copy.first_listed, copy.listed_accounts, copy.oldest_text = state.first_listed, state.listed_accounts, state.oldest_text
+    copy.first_listed, copy.listed_accounts = state.first_listed, state.listed_accounts
+    copy.oldest_text = state.oldest_text
     return 0
 
 
@@ -100,7 +101,7 @@ cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) n
     (<SavedPosition*> extend(out, sizeof(SavedPosition)))[0] = SavedPosition(
         account_at(state, position.account).number, position.instrument,
         position.max_order_quantity, position.max_order_notional, position.max_position,
-        position.bought, position.bought_notional, position.sold, position.sold_notional, position.fees,
+        position.lots[BUY], position.notionals[BUY], position.lots[SELL], position.notionals[SELL], position.fees,
     )
     return slot + 1 if slot < state.pools.positions.count else 0
 

@@ -25,7 +25,8 @@ cdef inline int check_all(State* state) except -1:
     found.entries += _check_ladder(state, &state.endings, &state.pools.entries, &found)
     found.entries += _check_ladder(state, &state.timers, &state.pools.entries, &found)
     _require(found.orders == open_orders == state.pools.orders.count, "orders")
-    _require(found.levels == state.pools.ladders.levels.count and found.forks == state.pools.ladders.forks.count, "levels")
+    _require(found.levels == state.pools.ladders.levels.count, "levels")
+    _require(found.forks == state.pools.ladders.forks.count, "forks")
     _require(found.entries == state.pools.entries.count, "entries")
     _require(found.terms == state.pools.terms.count and found.groups == state.pools.groups.count, "terms and groups")
     return 0
@@ -83,15 +84,17 @@ cdef inline int _check_queue(State* state, uint32_t number, const Pool* members,
             _require(0 < order.shown <= order.leaves and names.find_order_id(state, order.order_id) == slot, "orders")
             shown += order.shown
             leaves += order.leaves
-            found.terms, found.auction_orders = found.terms + (order.terms != 0), found.auction_orders + (order.auction != 0)
+            found.terms += order.terms != 0
+            found.auction_orders += order.auction != 0
         before, slot, count = slot, place.behind, count + 1
-    return _require(0 < count == level.count and before == level.last and shown == level.shown and leaves == level.leaves, "totals")
+    _require(0 < count == level.count and before == level.last, "queues")
+    return _require(shown == level.shown and leaves == level.leaves, "totals")
 
 
 cdef inline int64_t _check_account(State* state, uint32_t number) except -1:
     """Returns the number of its open orders."""
     cdef const Account* account = account_at(state, number)
-    cdef uint32_t slot = account.newest_order, count = 0
+    cdef uint32_t slot = account.newest_order, count = 0, position
     cdef const Order* order
     cdef dict opened = {}
     while slot:
@@ -101,7 +104,8 @@ cdef inline int64_t _check_account(State* state, uint32_t number) except -1:
         if order.position:
             opened[order.position, order.side] = opened.get((order.position, order.side), 0) + order.leaves
         else:
-            _require(not position_at(state, names.find_position(state, number, order.instrument)).is_complete, "positions")
+            position = names.find_position(state, number, order.instrument)
+            _require(not position_at(state, position).is_complete, "positions")
         count, slot = count + 1, order.older
     for (slot, side), leaves in opened.items():
         _require(integer_of(position_at(state, slot).open[side]) == leaves, "open quantities")

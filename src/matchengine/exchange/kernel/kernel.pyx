@@ -112,7 +112,8 @@ cdef class Kernel:
         cdef size_t size = output.end - output.start, total = size
         for chunk in self.reports:
             total += len(chunk)
-        cdef AnswerHeader header = AnswerHeader(BatchHeader(VERSION, KIND_ORDERS, 0, total // sizeof(Report)), self.state.time)
+        cdef uint32_t count = total // sizeof(Report)
+        cdef AnswerHeader header = AnswerHeader(BatchHeader(VERSION, KIND_ORDERS, 0, count), self.state.time)
         if self.reports:
             return ((<char*> &header)[:sizeof(header)], *_take(output, self.reports))
         cdef bytes answer = PyBytes_FromStringAndSize(NULL, sizeof(header) + size)
@@ -135,7 +136,8 @@ cdef class Kernel:
                 passed, command = passed + (command.type != TERMS), command + 1
             # A rejection may name any instrument, but it has the account of its command.
             if record.account == command.account or (
-                not instrument_at(&self.state, record.instrument).rules[ANONYMOUS] and _is_granted(granted, record.account)
+                not instrument_at(&self.state, record.instrument).rules[ANONYMOUS]
+                and _is_granted(granted, record.account)
             ):
                 (<Report*> extend(&output, sizeof(Report)))[0] = record[0]
         return own[:output.end - output.start]
@@ -155,8 +157,8 @@ cdef class Kernel:
     def replace_instrument(self, uint32_t old, units, int64_t time):
         cdef State* state = &self.state
         cdef uint32_t slot, new = state.pools.instruments.used
-        values = [_exact(self.rule(old, rule), RULE_UNITS.get(rule, Unit.NONE), units, INT64_MAX) for rule in range(RULES)]
-        steps = [[_exact(each, Unit.TICKS, units, INT64_MAX) for each in step] for step in self.price_steps(old)]
+        values = [_exact(self.rule(old, rule), RULE_UNITS.get(rule, Unit.NONE), units) for rule in range(RULES)]
+        steps = [[_exact(each, Unit.TICKS, units) for each in step] for step in self.price_steps(old)]
         if min(chain(values, *steps)) < 0:
             return False
         # Each position has to fit before any of them changes.
@@ -210,7 +212,9 @@ cdef class Kernel:
             self.open_book(0)
             self._instrument(number).sequence, self._instrument(number).last_price = sequence, last_price
         for number, day in reader.statistics.items():
-            self._instrument(number).statistics = Statistics(reader.time // A_DAY, day.open, day.high, day.low, day.volume)
+            self._instrument(number).statistics = Statistics(
+                reader.time // A_DAY, day.open, day.high, day.low, day.volume
+            )
         for number, sequence in reader.accounts():
             slot = self._account(number)
             names.listed_account(state, slot).sequence = sequence
@@ -361,11 +365,13 @@ cdef class Kernel:
         while not auction.find_price(&self.state, instrument, &found):
             count += 1
             let_others_run(count)
-        return queries.AuctionResult(found.price, integer_of(found.volume), integer_of(found.surplus), found.surplus_side)
+        volume, surplus = integer_of(found.volume), integer_of(found.surplus)
+        return queries.AuctionResult(found.price, volume, surplus, found.surplus_side)
 
     def has_orders(self, uint32_t number):
         cdef const Instrument* instrument = self._instrument(number)
-        return bool(freeze.first_of(&self.state, number, DISPLAYED) or instrument.waiting_orders or instrument.hidden_orders)
+        cdef uint32_t outside = instrument.waiting_orders + instrument.hidden_orders
+        return outside != 0 or freeze.first_of(&self.state, number, DISPLAYED) != 0
 
     def book_sequence(self, uint32_t instrument):
         return self._instrument(instrument).sequence
@@ -476,23 +482,34 @@ cdef bint _is_granted(granted, uint32_t account) except -1:
 
 cdef list _numbers_of(const Position* position):
     """The fields of :class:`~matchengine.exchange.queries.Position`."""
-    cdef const Sum* total
-    sums = [<object> total.high << 128 | integer_of(total.low) for total in (&position.bought)[:5]]
-    return [*sums, position.max_order_quantity, position.max_order_notional, position.max_position]
+    return [
+        _integer(position.lots[BUY]), _integer(position.notionals[BUY]),
+        _integer(position.lots[SELL]), _integer(position.notionals[SELL]), _integer(position.fees),
+        position.max_order_quantity, position.max_order_notional, position.max_position,
+    ]
 
 
 cdef int _set_numbers(Position* position, list numbers) except -1:
-    cdef bytes sums = b"".join([number.to_bytes(sizeof(Sum), "little") for number in numbers[:5]])
-    memcpy(&position.bought, <char*> sums, len(sums))
+    position.lots[BUY], position.notionals[BUY] = _sum(numbers[0]), _sum(numbers[1])
+    position.lots[SELL], position.notionals[SELL], position.fees = _sum(numbers[2]), _sum(numbers[3]), _sum(numbers[4])
     position.max_order_quantity, position.max_order_notional, position.max_position = numbers[5:]
     return 0
+
+
+cdef object _integer(Sum total):
+    return <object> total.high << 128 | integer_of(total.low)
+
+
+cdef Sum _sum(number) except *:
+    cdef bytes packed = number.to_bytes(sizeof(Sum), "little")
+    return (<const Sum*> PyBytes_AS_STRING(packed))[0]
 
 
 cdef list _converted(list numbers, units):
     return [_exact(numbers[at], POSITION_UNITS[at], units, MAX_SUM if at < 5 else INT64_MAX) for at in range(8)]
 
 
-cdef object _exact(value, unit, units, most):
+cdef object _exact(value, unit, units, most=INT64_MAX):
     """A number in other units, or -1 if it has a fraction there, or is too large."""
     whole, rest = divmod(value * units[0][unit], units[1][unit])
     return -1 if rest or whole > most else whole
@@ -524,12 +541,12 @@ cdef class FrozenKernel:
 
     def accounts(self):
         cdef State* state = &self.state
-        cdef uint32_t instrument = freeze.next_instrument(state, 0)
+        cdef uint32_t instrument = freeze.next_instrument(state, 0), timer = best_level(state, &state.timers).first
         yield from self._list(freeze.sequences, instrument, PLAIN)
         yield _count(state.listed_accounts)
         yield from self._list(freeze.accounts, state.first_listed, PLAIN)
         yield from _counted(self._list(freeze.rules, instrument, PLAIN), sizeof(SavedSetting))
-        yield from _counted(self._list(freeze.timers, best_level(state, &state.timers).first, PLAIN), sizeof(SavedAccount))
+        yield from _counted(self._list(freeze.timers, timer, PLAIN), sizeof(SavedAccount))
         yield from _counted(self._list(freeze.limits, state.first_listed, PLAIN), sizeof(SavedSetting))
         yield _count(state.pools.positions.count)
         yield from self._list(freeze.positions, state.pools.positions.count != 0, PLAIN)

@@ -8,7 +8,7 @@ from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
 
-# What the next record of a list is compared with.  Equal states have equal bytes, so records can stand in one order only.
+# What the next record of a list is compared with.  Equal states have equal bytes, so records have one order only.
 cdef struct Previous:
     uint64_t order_id
     int64_t key
@@ -29,8 +29,7 @@ cdef inline Order* queued_order(
     if key in (0, INT64_MIN) or key < previous.key:
         refuse(saved.order_id, "is out of price order")
     previous.key = key
-    # Terms without any content would be a second form of a plain order, with another hash.
-    if terms and not (_can_be_terms(terms, is_stop, saved.shown) and (given.display or given.hidden or given.limit or given.choice or given.oco_leg)):
+    if terms != NULL and not _can_be_terms(terms, is_stop, saved.shown):
         refuse(saved.order_id, "has impossible terms")
     if saved.shown <= 0 or hidden > INT64_MAX - saved.shown:
         refuse(saved.order_id, "has an impossible quantity")
@@ -72,12 +71,14 @@ cdef inline int pair_legs(State* state, dict legs) except -1:
 
 cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except -1:
     cdef bint is_for_close = saved.peg == FOR_CLOSE and not saved.peg_offset and saved.display >= 0 and saved.limit
+    cdef bint is_floating = pegs.can_float(saved.peg, saved.peg_offset) and not saved.display
     if not 0 < saved.instrument < state.pools.instruments.used or not BUY <= saved.side <= SELL or saved.limit < 0:
         refuse(saved.order_id, "has an impossible instrument, side or limit")
-    if saved.self_trade > DECREMENT or not (is_for_close or (not saved.display and pegs.can_float(saved.peg, saved.peg_offset))):
+    if saved.self_trade > DECREMENT or not (is_for_close or is_floating):
         refuse(saved.order_id, "cannot be hidden with its terms")
     cdef Order* order = _open(
-        state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit, saved.leaves, saved.cum
+        state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit,
+        saved.leaves, saved.cum,
     )
     cdef Terms* terms = book.own_terms(state, order)
     order.kind, order.self_trade = HIDDEN, saved.self_trade
@@ -125,14 +126,16 @@ cdef inline Order* _open(
         refuse(order_id, "appears twice, or its cl_ord_id does")
     make_room(state)
     cdef uint32_t account = names.add_account(state, number)
-    cdef Order* order = book.open_order(
-        state, order_id, account, cl_ord_id, instrument, side, price, leaves, names.find_position(state, account, instrument)
-    )
+    cdef uint32_t position = names.find_position(state, account, instrument)
+    cdef Order* order = book.open_order(state, order_id, account, cl_ord_id, instrument, side, price, leaves, position)
     order.cum = cum
     return order
 
 
 cdef inline bint _can_be_terms(const SavedTerms* terms, bint is_stop, int64_t shown) noexcept:
+    # Terms without any content would be a second form of a plain order, with another hash.
+    if not (terms.display or terms.hidden or terms.limit or terms.choice or terms.oco_leg):
+        return False
     if terms.display < 0 or terms.hidden < 0 or terms.limit < 0:
         return False
     if is_stop:

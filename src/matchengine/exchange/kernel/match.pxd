@@ -45,8 +45,10 @@ cdef inline void aim(State* state, const Order* order, int64_t price, uint8_t se
         # A sell has been valued at the best bid, and its prices only fall from there.
         if side == BUY:
             taker.ceiling = -rules.highest_price(state, order)
-        taker.reach = max(taker.band, taker.ceiling)
-        taker.reach = rules.within(side, taker.reach, best_price(state, instrument, opposite(side)), instrument.rules[COLLAR])
+        taker.reach = rules.within(
+            side, max(taker.band, taker.ceiling), best_price(state, instrument, opposite(side)),
+            instrument.rules[COLLAR],
+        )
     # What the taker does to the best prices does not move the orders that it meets.
     if instrument.hidden_orders:
         taker.market = pegs.market_of(state, instrument)
@@ -184,7 +186,10 @@ cdef inline void _stop_at_rule(State* state, Instrument* instrument, const Order
     cdef Taker* taker = &state.taker
     # The band ends all trading, the collar only this order, so the band is asked first.
     if not taker.is_barred and level_met(state, instrument, order.side, taker.band):
-        taker.remainder = BEYOND_COLLAR if level_met(state, instrument, order.side, taker.ceiling) else AMOUNT_OUT_OF_LIMITS
+        if level_met(state, instrument, order.side, taker.ceiling):
+            taker.remainder = BEYOND_COLLAR
+        else:
+            taker.remainder = AMOUNT_OUT_OF_LIMITS
     elif order.kind == HIDDEN:
         pass  # it waits behind the other side of the book
     elif taker.remainder or instrument.rules[CANCEL_BEYOND_BAND]:

@@ -86,7 +86,9 @@ cdef inline void amendment_rejected(State* state, const Order* order, uint8_t re
     _record(state, report, 0, order, &terms_of(state, order).sent, NULL)
 
 
-cdef inline void all_canceled(State* state, uint32_t account, uint32_t instrument, uint8_t side, int64_t count) noexcept:
+cdef inline void all_canceled(
+    State* state, uint32_t account, uint32_t instrument, uint8_t side, int64_t count
+) noexcept:
     """End a mass cancel of the account in a slot."""
     cdef Report* report = _about_command(state, EXEC_ALL_CANCELED, STATUS_CANCELED, 0)
     report.account, report.instrument = account_at(state, account).number, instrument
@@ -193,7 +195,7 @@ cdef inline char* _write_full(
     if fill and fill.position:
         full.description.parts |= HAS_BOOKING
         (<Booking*> out).fee = fill.fee
-        (<Booking*> out).position = difference(&fill.position.bought, &fill.position.sold)
+        (<Booking*> out).position = difference(&fill.position.lots[BUY], &fill.position.lots[SELL])
         out += sizeof(Booking)
     if order.description.parts & HAS_ATTRIBUTES:
         (<Attributes*> out)[0] = sent[0]

@@ -13,14 +13,16 @@ cdef enum:
     MILLION = 1000000
 
 
-cdef inline void trade(State* state, Order* taker, Order* maker, int64_t price, int64_t quantity, bint in_auction) noexcept:
+cdef inline void trade(
+    State* state, Order* taker, Order* maker, int64_t price, int64_t quantity, bint is_auction
+) noexcept:
     """Book and report a trade; in an auction the buyer stands for the taker.  The orders stay where they are."""
     cdef Instrument* instrument = instrument_at(state, taker.instrument)
     state.last_trade_id += 1
     instrument.last_price = price
     _add_to_day(&instrument.statistics, state.time // A_DAY, price, quantity)
-    _fill(state, instrument, taker, price, quantity, LIQUIDITY_AUCTION if in_auction else LIQUIDITY_TAKER)
-    _fill(state, instrument, maker, price, quantity, LIQUIDITY_AUCTION if in_auction else LIQUIDITY_MAKER)
+    _fill(state, instrument, taker, price, quantity, LIQUIDITY_AUCTION if is_auction else LIQUIDITY_TAKER)
+    _fill(state, instrument, maker, price, quantity, LIQUIDITY_AUCTION if is_auction else LIQUIDITY_MAKER)
 
 
 cdef inline void _fill(
@@ -45,8 +47,8 @@ cdef inline Position* _book(State* state, Order* order, int64_t quantity, uint12
     if not order.position:
         reserve.attach(state, order, names.add_position(state, order.account, order.instrument))
     cdef Position* position = position_at(state, order.position)
-    add_to(&position.bought if order.side == BUY else &position.sold, quantity)
-    add_to(&position.bought_notional if order.side == BUY else &position.sold_notional, notional)
+    add_to(&position.lots[order.side], quantity)
+    add_to(&position.notionals[order.side], notional)
     add_to(&position.fees, fee)
     return position
 

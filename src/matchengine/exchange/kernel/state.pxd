@@ -80,7 +80,10 @@ cdef struct Position:
     bint is_complete
     int64_t max_order_quantity, max_order_notional, max_position
     uint128_t open[SIDES]
-    Sum bought, bought_notional, sold, sold_notional, fees
+    # What it has bought and sold, by side.
+    Sum lots[SIDES]
+    Sum notionals[SIDES]
+    Sum fees
 
 cdef struct Text:
     uint32_t account, older, newer
@@ -145,7 +148,7 @@ cdef struct Taker:
     Market market
     # The price of its first trade, until stops have been compared with it; its others lie between that and the last.
     int64_t first_price
-    # Pro rata: the key of the level that has been shared, the next order to get a share, and the two sides of the ratio.
+    # Pro rata: the key of the level that has been shared, the next order to get a share, and the terms of the ratio.
     int64_t shared, share_of
     uint32_t sharer
     uint128_t share_total

@@ -1,4 +1,4 @@
-# What follows when prices have moved: stop prices trail, stops that are reached take, and hidden orders that meet trade.
+# What follows when prices have moved: stop prices trail, reached stops take, and hidden orders that meet trade.
 #
 # Stops to buy come first, the lowest stop price and the oldest order first; then those to sell, the highest first.
 
