@@ -18,7 +18,8 @@ _ORDER_LIMITS: Final = slice(Rule.LOW_PRICE, Rule.MAX_AMOUNT + 1)
 class Rules:
     """``rules[rule]`` is the value of a rule, or 0.
 
-    All instruments share the other two: the rules that will begin a phase, by its time, and the anonymous instruments.
+    ``is_continuous``, ``is_delisted`` and ``accepted`` follow from the phase.  The rules keep themselves in two indexes
+    of all instruments: ``schedule``, by the time at which they next begin a phase, and ``anonymous``.
     """
 
     def __init__(self, instrument: int, schedule: Queues[Rules], anonymous: set[int]) -> None:
@@ -39,7 +40,6 @@ class Rules:
         if rule == Rule.DUE and value:
             self._schedule.add(self._turn(value), self.instrument, self)
         if rule == Rule.PHASE:
-            #: Whether orders trade when they come, and which orders the phase accepts.
             self.is_continuous, self.accepted = value == Phase.CONTINUOUS, PHASES[Phase(value)]
             self.is_delisted = value == Phase.DELISTED
         if rule == Rule.ANONYMOUS:
