@@ -99,8 +99,8 @@ def test_only_codecs_and_engines_use_the_layout_of_records():
         path.name
         for path in PACKAGE.rglob("*.py")
         if "layout" in (source := path.read_text())
-        and not re.search("reference_|kernel/", str(path.relative_to(PACKAGE)))
+        and not re.search("reference/|kernel/", str(path.relative_to(PACKAGE)))
         for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names}
     }
-    assert users == {"codec.py", "full_reports.py", "recorder.py"}
+    assert users == {"codec.py", "full_reports.py", "matching_engine.py"}

@@ -1,4 +1,4 @@
-"""The engine and the reference, held equal on reports, levels and state hash after every command."""
+"""What holds for any commands, on the kernel and on the reference book."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from itertools import chain
 
 import pytest
 from exchange_tools import (
-    ANSWER_HEADER,
     BATCH_HEADER,
     COMMAND,
     TERMS,
@@ -18,25 +17,27 @@ from exchange_tools import (
 )
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from kernel_builds import BUILDS, limited_work
-from random_batches import SPECIAL, random_rules, random_special_order
-from trade_rules import TradeRules
+from implementations import ReferenceEngine, every_build
+from random_batches import Market, random_command
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import NewerLayoutError
-from matchengine.exchange.reference_book import ReferenceEngine
-from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, OrdStatus, Rule
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, OrdStatus, Rule
 
 PRICES = st.integers(95, 105)
 QUANTITIES = st.integers(1, 12)
 NAMES = st.integers(1, 12)
 ACCOUNTS = st.integers(1, 2)
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 LIVE = (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED)
 
 
 def _record(kind, side=0, how=0, flags=0, instrument=0, account=1, invalid=0, name=0, orig=0, price=0, quantity=0):
     return COMMAND.pack(kind, side, how, flags, instrument, account, invalid, name, orig, price, quantity)
+
+
+def _settings(seed):
+    market = Market(random.Random(seed))
+    return market.limits_batch() if seed % 4 == 3 else market.rules_batch()
 
 
 new_orders = st.builds(
@@ -87,12 +88,7 @@ partial_replaces = st.one_of(
     ),
     st.builds(_record, st.just(CommandType.REPLACE), flags=st.just(128), account=ACCOUNTS, orig=NAMES, price=PRICES),
 )
-special_orders = st.builds(
-    lambda seed, how, account: random_special_order(random.Random(seed), account, how),
-    st.integers(0, 2**32),
-    st.sampled_from(SPECIAL),
-    ACCOUNTS,
-)
+special_orders = st.builds(lambda seed: random_command(random.Random(seed)), st.integers(0, 2**32))
 mass_cancels = st.builds(
     _record,
     st.just(CommandType.CANCEL_ALL),
@@ -115,7 +111,7 @@ odd_terms = st.builds(
     st.sampled_from((0, 1, 2, 2**64 - 1)),
     st.one_of(new_orders, amends, mass_cancels),
 )
-rules = st.builds(lambda seed: random_rules(random.Random(seed)), st.integers(0, 2**32))
+rules = st.builds(_settings, st.integers(0, 2**32))
 #: Without the one that hides the maker's side of a trade from the taker.
 told_rules = rules.filter(lambda packed: Rule.ANONYMOUS not in packed[BATCH_HEADER.size + 1 :: COMMAND.size])
 EDGES = st.sampled_from((-(2**63), -1, 0, 1, 100, MAX_INT64 - 1, MAX_INT64))
@@ -138,92 +134,7 @@ commands = st.one_of(
     *(market_orders, mass_cancels, odd_commands, odd_terms),
 )
 #: Without terms that belong to no command: those belong to the next one, which may be in another batch.
-whole_commands = commands.filter(lambda record: len(record) > COMMAND.size or record[0] != CommandType.TERMS)
-
-
-def _check_levels(engine, reference):
-    for number in (1, 2):
-        depth = engine.depth(number, 1000)
-        assert depth == reference.depth(number, 1000)
-        bids, asks = depth
-        is_apart = not bids or not asks or bids[0][0] < asks[0][0]
-        assert is_apart or engine.rule(number, Rule.PHASE), "a crossed book"
-
-
-def _restored(engines):
-    """New engines of the same builds, all from the one snapshot that the old ones write."""
-    (snapshot,) = {b"".join(engine.snapshot()) for engine in engines}
-    restored = [type(engine)(seed=5, is_recorded=True) for engine in engines]
-    for engine in restored:
-        engine.restore([snapshot])
-    return restored
-
-
-@given(
-    st.one_of(
-        st.lists(commands, max_size=20), st.lists(st.one_of(rules, *(9 * (commands,))), min_size=40, max_size=120)
-    ),
-    st.data(),
-)
-@settings(max_examples=80)
-def test_all_builds_equal_the_reference_after_every_command(records, data):
-    """Byte for byte, at each level, also in their snapshots, from which they go on now and then.
-
-    No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents.  The
-    updates of the feed lead to the books.
-    """
-    level = data.draw(st.integers(0, NEWEST_LEVEL))
-    engines = [listed(build(level=level, is_recorded=True), 2) for build in BUILDS.values()]
-    reference = listed(ReferenceEngine(level), 2)
-    trade_rules = TradeRules(reference)
-    pauses = data.draw(st.sets(st.integers(0, 120), max_size=6))
-    pace = data.draw(st.sampled_from((1, A_DAY // 5)))
-    for number, record in enumerate(records):
-        if number in pauses:
-            engines = _restored(engines)
-        # Rules come as whole batches.
-        packed = record if len(record) % COMMAND.size else batch(record)
-        answer, told, updates = trade_rules.execute(packed, number * pace)
-        assert [engine.execute(packed, number * pace) for engine in engines] == [answer] * len(engines)
-        for engine in engines:
-            assert b"".join(engine.take_notices())[ANSWER_HEADER.size :] == told
-        assert [b"".join(engine.take_updates()) for engine in engines] == [updates] * len(engines)
-        state = reference.state_hash()
-        for engine in engines:
-            engine.check()
-            assert engine.state_hash() == state
-            _check_levels(engine, reference)
-
-
-def _steps(engine, packed, work):
-    """Execute in steps of ``work`` commands and fills; every step but the last one leaves something to do."""
-    execution = engine.begin(packed, 0)
-    with limited_work(type(engine), work):
-        while (chunks := execution.step()) is None:
-            pass
-    return b"".join(chunks)
-
-
-@pytest.mark.long
-@every_build
-@given(st.lists(st.one_of(new_orders, amends, commands), min_size=20, max_size=120), st.data())
-@settings(max_examples=60)
-def test_engine_equals_reference_batch_by_batch(build, records, data):
-    """In steps of every size, and with the books written and read back in between."""
-    engine, reference = listed(build(), 2), listed(ReferenceEngine(), 2)
-    start = 0
-    while start < len(records):
-        end = start + data.draw(st.integers(5, 40))
-        packed = batch(*records[start:end])
-        assert reports(_steps(engine, packed, data.draw(st.integers(1, 9)))) == reports(reference.execute(packed, 0))
-        engine.check()
-        if data.draw(st.booleans()):
-            engine, restored = build(data.draw(st.integers(0, 2**63 - 1))), engine
-            engine.restore(restored.snapshot())
-            engine.check()
-        start = end
-    _check_levels(engine, reference)
-    assert engine.state_hash() == reference.state_hash()
+whole_commands = commands.filter(lambda records: records[-COMMAND.size] != CommandType.TERMS)
 
 
 @pytest.mark.long(every=2)
@@ -261,6 +172,7 @@ def test_a_restored_engine_behaves_the_same(build, before, after, chunk):
     assert other.state_hash() == engine.state_hash()
 
 
+@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(st.one_of(told_rules, *(9 * (commands,))), max_size=80))
 @settings(max_examples=60)
@@ -308,13 +220,11 @@ almost_batches = st.builds(
 )
 
 
-@pytest.mark.long(every=2)
-@every_build
 @given(st.one_of(st.binary(max_size=300), almost_batches), st.integers(-(2**70), 2**70))
 @example(b"", 0)
 @settings(max_examples=250)
-def test_arbitrary_bytes_are_answered(build, content, stamp):
-    engine, reference = listed(build()), listed(ReferenceEngine())
+def test_arbitrary_bytes_are_answered(content, stamp):
+    engine, reference = listed(MatchingEngine()), listed(ReferenceEngine())
     try:
         answer = engine.execute(content, stamp)
     except NewerLayoutError:
@@ -324,20 +234,18 @@ def test_arbitrary_bytes_are_answered(build, content, stamp):
     assert answer == reference.execute(content, stamp)
 
 
-@every_build
 @given(st.lists(st.binary(min_size=COMMAND.size, max_size=COMMAND.size), max_size=8))
 @settings(max_examples=120)
-def test_arbitrary_records_are_answered(build, records):
-    engine, reference = listed(build()), listed(ReferenceEngine())
+def test_arbitrary_records_are_answered(records):
+    engine, reference = listed(MatchingEngine()), listed(ReferenceEngine())
     assert engine.execute(batch(*records), 0) == reference.execute(batch(*records), 0)
 
 
-@every_build
 @given(st.integers(0, 255), st.integers(0, 255), st.integers(-2, 2), st.integers(-2, 2), st.binary(max_size=34))
 @settings(max_examples=120)
-def test_arbitrary_definitions_are_answered(build, price_decimals, quantity_decimals, tick, lot, symbol):
+def test_arbitrary_definitions_are_answered(price_decimals, quantity_decimals, tick, lot, symbol):
     packed = instrument_batch(symbol, price_decimals, quantity_decimals, tick, lot)
-    engine, reference = build(), ReferenceEngine()
+    engine, reference = MatchingEngine(), ReferenceEngine()
     for _ in range(2):
         assert engine.execute(packed, 0) == reference.execute(packed, 0)
     assert engine.state_hash() == reference.state_hash()

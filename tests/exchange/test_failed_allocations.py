@@ -1,4 +1,4 @@
-"""Memory that runs out within a batch ends the process or the use of the engine, never with a wrong answer."""
+"""Memory that runs out changes nothing or ends the use of the engine, and never leads to a wrong answer."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ import sysconfig
 from pathlib import Path
 
 import pytest
-from kernel_builds import BUILDS
+from implementations import BUILDS
 
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parents[1] / "src"
-#: The compiled kernel allocates rarely.  Plain Python allocates for nearly every number.
-STRIDES = {"compiled": 1, "plain": 401}
+#: With the distance between the allocations that fail.  Python, as in a restore, allocates for nearly every number.
+CASES = [("kernel", "batch", 1), ("kernel", "snapshot", 1), ("kernel", "restore", 23), ("reference", "batch", 2003)]
 
 
 @pytest.fixture(scope="module")
@@ -32,11 +32,11 @@ def allocator(tmp_path_factory):
     return library
 
 
-@pytest.mark.long(every=2)
-@pytest.mark.parametrize("build", BUILDS)
-def test_a_failed_allocation_is_never_followed_by_a_wrong_answer(build, allocator):
+@pytest.mark.long(every=len(CASES))
+@pytest.mark.parametrize(("build", "change", "stride"), [case for case in CASES if case[0] in BUILDS])
+def test_a_failed_allocation_is_never_followed_by_a_wrong_answer(build, change, stride, allocator):
     done = subprocess.run(
-        [sys.executable, HERE / "failing_allocations.py", allocator, build, str(STRIDES[build])],
+        [sys.executable, HERE / "failing_allocations.py", allocator, build, change, str(stride)],
         env=os.environ | {"PYTHONPATH": os.pathsep.join(map(str, (SOURCE, HERE)))},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -20,12 +20,12 @@ from exchange_tools import (
     run,
     terms,
 )
-from kernel_builds import BUILDS, limited_work
+from implementations import ReferenceEngine, every_build, in_steps, needs_kernel
 
-from matchengine.exchange.reference_book import ReferenceEngine
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import MAX_INT64, Limit, OrderFlag, Rule, SelfTrade, TimeInForce
 
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 FOK, DAY = TimeInForce.FOK, TimeInForce.DAY
 CANCEL_NEWEST = SelfTrade.CANCEL_NEWEST * OrderFlag.SELF_TRADE
 #: Rules that decide who trades, or how far.
@@ -44,8 +44,7 @@ def random_book(chance):
         yield from (limits_batch(account, (Limit.GROUP, 5)) for account in (1, 2))
     sizes = range(1, 7) if chance.random() < 0.8 else (1, MAX_INT64 // 3, MAX_INT64 // 2, MAX_INT64)
     for name in range(10, 10 + chance.randint(2, 8)):
-        # Open orders are counted by the lowest 12 bits of their accounts.
-        account, quantity, side = pick((1, 2, 3, 4097)), pick(sizes), pick((BUY, SELL, SELL))
+        account, quantity, side = pick((1, 2, 3, 4)), pick(sizes), pick((BUY, SELL, SELL))
         if chance.random() < 0.2:
             peg = terms(peg=pick((10, 12, 13)), offset=pick((0, 0, 1, -1)))
             yield batch(peg + new(name, side, quantity, pick((0, 100, 102, 104)), account=account))
@@ -66,13 +65,12 @@ def random_demand(chance, name):
 
 
 @pytest.mark.long(every=3)
-@pytest.mark.parametrize("level", [3, 4])
-@every_build
-def test_what_was_demanded_trades_or_nothing_does(build, level):
+@pytest.mark.parametrize("level", [NEWEST_LEVEL, 3, 4])
+def test_what_was_demanded_trades_or_nothing_does(level):
     fills, parts = 0, 0
     for seed in range(250):
         chance = random.Random(seed)
-        engine, reference = listed(build(level=level)), listed(ReferenceEngine(level))
+        engine, reference = listed(MatchingEngine(level=level)), listed(ReferenceEngine(level=level))
         for packed in random_book(chance):
             assert engine.execute(packed, 0) == reference.execute(packed, 0)
         for name in (50, 51, 52):
@@ -98,24 +96,19 @@ def test_what_was_demanded_trades_or_nothing_does(build, level):
     ],
     ids=["an order with terms", "an iceberg", "no own orders", "an own order"],
 )
-@every_build
-def test_an_order_that_wants_too_much_looks_at_prices_only(build, beside, demand):
-    engine = listed(build())
+@needs_kernel
+def test_an_order_that_wants_too_much_looks_at_prices_only(beside, demand):
+    engine = listed(MatchingEngine())
     engine.execute(batch(*(new(name, SELL, 5, 100 + name % 2, account=2) for name in range(1, 1_000)), beside), 0)
-    execution, steps = engine.begin(batch(new(9, BUY, 2**60, 2_000, tif=FOK, **demand)), 0), 1
-    with limited_work(build, 10):
-        while (chunks := execution.step()) is None:
-            steps += 1
-    assert reports(b"".join(chunks))[-1].short().endswith("FOK_UNFILLED")
+    steps, answer = in_steps(engine, batch(new(9, BUY, 2**60, 2_000, tif=FOK, **demand)), 10)
+    assert reports(answer)[-1].short().endswith("FOK_UNFILLED")
     assert steps <= 2
 
 
 @every_build
-def test_own_orders_are_looked_for_until_the_last_one(build):
+def test_own_orders_do_not_count(build):
     engine = listed(build())
-    run(engine, new(1, SELL, 1, 99), *(new(name, SELL, 5, 100 + name % 2, account=2) for name in range(2, 300)))
+    run(engine, new(1, SELL, 1, 99), *(new(name, SELL, 5, 100 + name % 2, account=2) for name in range(2, 30)))
     avoid = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
-    check = engine._kernel._books.fill_check
-    assert "FOK_UNFILLED" in lines(engine, new(9, BUY, 298 * 5 + 1, 101, tif=FOK, flags=avoid))[-1]
-    assert (check.is_wary, check.left) == (True, 0)
-    assert "FILLED #9 leaves=0" in lines(engine, new(9, BUY, 298 * 5, 101, tif=FOK, flags=avoid))[-2]
+    assert "FOK_UNFILLED" in lines(engine, new(9, BUY, 28 * 5 + 1, 101, tif=FOK, flags=avoid))[-1]
+    assert "FILLED #9 leaves=0" in lines(engine, new(9, BUY, 28 * 5, 101, tif=FOK, flags=avoid))[-2]

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, SELL, batch, cancel, lines, listed, new, replace, reports
+from implementations import BUILDS
 
-from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import A_DAY, TimeInForce
 
 
-@pytest.fixture
-def engine():
+@pytest.fixture(params=BUILDS.values(), ids=BUILDS)
+def engine(request):
     """Order #1 buys; #100 and up are the sellers that it meets."""
-    return listed(MatchingEngine())
+    return listed(request.param())
 
 
 def own(engine, *commands):

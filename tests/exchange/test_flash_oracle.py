@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 
 import pytest
+from implementations import BUILDS, every_build
 
-from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.tools.replay import flash
 from matchengine.tools.replay.recorded_answers import RecordedAnswer
 
@@ -27,11 +26,12 @@ def _answers(engine, workload, size):
         yield RecordedAnswer(start, engine.execute(workload.batch(start, end), 0))
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.long(every=6)
 @pytest.mark.parametrize("name", HASHES)
-def test_recorded_streams(shared_data, name):
+@every_build
+def test_recorded_streams(shared_data, build, name):
     recording = flash.load_flash(shared_data / "flash" / f"{name}.bin.xz")
-    outcome = flash.judge_flash(recording, _answers(MatchingEngine(), recording.workload, 1000), None)
+    outcome = flash.judge_flash(recording, _answers(build(), recording.workload, 1000), None)
     assert outcome.sha256 == HASHES[name]
 
 
@@ -42,11 +42,8 @@ def test_edge_cases(shared_data, tmp_path):
         path = tmp_path / f"{name}.bin"
         path.write_bytes(_recording(case["in"]))
         recording = flash.load_flash(path)
-        engines = [MatchingEngine()]
-        if len(case["in"]) <= 500:  # the reference would take minutes for the long ones
-            engines.append(ReferenceEngine())
-        for engine in engines:
-            found = list(flash.report_lines(recording, _answers(engine, recording.workload, 100)))
+        for build in BUILDS.values():
+            found = list(flash.report_lines(recording, _answers(build(), recording.workload, 100)))
             assert sorted(found, key=_by_seq_and_type) == case["expected"], name
 
 

@@ -4,51 +4,43 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, IOC, SELL, batch, cancel, limits_batch, lines, listed, new, reports, run, terms
-from kernel_builds import BUILDS
+from implementations import every_build, in_steps, needs_kernel
 
 from matchengine.exchange.layout import BOOK_UPDATE, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import OpenOrder
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.snapshot import UNSEEN
 from matchengine.exchange.types import CommandType, Limit, OrderFlag, Peg, SelfTrade, TimeInForce, UpdateAction
-
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 
 
 def floating(name, side, quantity, peg=Peg.FLOATING_PRIMARY, offset=0, price=0, **more):
     return terms(peg=peg, offset=offset) + new(name, side, quantity, price, **more)
 
 
-@every_build
-def test_many_of_them_are_no_more_work_than_one(build):
+@needs_kernel
+def test_many_of_them_are_no_more_work_than_one():
     """Neither when the best price moves nor when an order looks for a counterpart."""
-    engine = listed(build())
-    run(engine, new(1, BUY, 1, 100), new(2, SELL, 1, 200))
-    for start in range(10, 3010, 500):
-        engine.execute(batch(*(floating(n, BUY, 1, price=100 + n % 90) for n in range(start, start + 500))), 0)
-    unseen = engine._kernel._books.unseen
-    run(engine, new(3, BUY, 1, 150), cancel(3), new(4, SELL, 1, 100, tif=IOC))
-    assert unseen.visited == 1
-    assert len(engine.open_orders(1)) == 3001
-    assert engine.depth(1, 9) == ([], [(200, 1, 1)])
-    engine.check()
+    steps = []
+    for count in (1, 600):
+        engine = listed(MatchingEngine())
+        run(engine, new(1, BUY, 1, 100), new(2, SELL, 1, 200))
+        engine.execute(batch(*(floating(10 + n, BUY, 1, price=100 + n % 90) for n in range(count))), 0)
+        steps.append(in_steps(engine, batch(new(3, BUY, 1, 150), cancel(3), new(4, SELL, 1, 100, tif=IOC)), 1)[0])
+        assert (len(engine.open_orders(1)), engine.depth(1, 9)) == (count + 1, ([], [(200, 1, 1)]))
+        engine.check()
+    assert steps[0] == steps[1]
 
 
-@every_build
-def test_while_best_prices_stay_they_are_no_work(build):
+@needs_kernel
+def test_while_best_prices_stay_they_are_no_work():
     """However many different offsets they have."""
-    engine = listed(build())
+    engine = listed(MatchingEngine())
     run(engine, new(1, BUY, 1, 1000), new(2, SELL, 1, 2000))
     for peg in (Peg.FLOATING_PRIMARY, Peg.FLOATING_MIDPOINT):
         names = range(1000 * peg, 1000 * peg + 201)
         engine.execute(batch(*(floating(n, BUY, 1, peg, n % 1000 - 100) for n in names)), 0)
-    unseen = engine._kernel._books.unseen
-    run(engine, new(3, BUY, 1, 1001))
-    assert unseen.visited == 402
-    unseen.visited = -1
-    run(engine, new(4, BUY, 1, 900), new(5, SELL, 1, 2100), cancel(4))
-    assert unseen.visited == -1
+    assert in_steps(engine, batch(new(3, SELL, 1, 1000), new(4, BUY, 1, 900)), 10)[0] > 1
+    assert in_steps(engine, batch(new(5, BUY, 1, 900), new(6, SELL, 1, 2100), cancel(5)), 10)[0] == 1
 
 
 @every_build
@@ -112,8 +104,9 @@ SNAPSHOT = b"".join(_engine().snapshot())
 RECORD = UNSEEN.pack(2, 2, 1, 1, 108, 0, 5, 0, 1, 5, 3, BUY, 0)
 
 
-def test_they_are_in_snapshots():
-    copy = MatchingEngine()
+@every_build
+def test_they_are_in_snapshots(build):
+    copy = build()
     copy.restore([SNAPSHOT])
     copy.check()
     assert copy.state_hash() == _engine().state_hash()
@@ -138,13 +131,13 @@ def test_they_are_in_snapshots():
         (2, 2, 1, 1, 108, 0, 5, 0, 1, 5, 3, BUY, 5),
     ],
 )
-def test_an_impossible_one_is_refused(damaged):
+@every_build
+def test_an_impossible_one_is_refused(build, damaged):
     assert SNAPSHOT.count(RECORD) == 1
     with pytest.raises(ValueError, match="snapshot: "):
-        MatchingEngine().restore([SNAPSHOT.replace(RECORD, UNSEEN.pack(*damaged))])
+        build().restore([SNAPSHOT.replace(RECORD, UNSEEN.pack(*damaged))])
 
 
-@pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
-def test_below_level_3_there_are_none(engine_class):
-    engine = listed(engine_class(level=2))
+def test_below_level_3_there_are_none():
+    engine = listed(MatchingEngine(level=2))
     assert lines(engine, new(1, BUY, 5, 100), floating(2, BUY, 5))[-1].endswith("INVALID_PEG")

@@ -1,73 +1,29 @@
-"""Full reports of generated commands: equal in all builds, and true by the books of an engine that records nothing."""
+"""Full reports of generated commands: true by the books of an engine that records nothing."""
 
 from __future__ import annotations
 
-import random
 from collections import Counter, defaultdict
 
 import msgspec
 import pytest
-from exchange_tools import batch, instrument_batch, listed, rules_batch, text_batch
-from kernel_builds import BUILDS
-from random_batches import NAMES, random_batch, random_command, random_unseen_batch
+from implementations import every_build, needs_kernel
+from random_histories import Batch, Restore, Rise, events
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import (
     Attributes,
-    CommandRecord,
     ReportRecord,
-    pack_batch,
     unpack_answer,
     unpack_batch,
-    unpack_commands,
 )
 from matchengine.exchange.full_reports import WAITS, Liquidity, unpack_full_reports
-from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES, few_orders
+from matchengine.exchange.layout import KIND_ORDERS
+from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL, RECORDED_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import A_DAY, CommandType, ExecType, Listing, OrdStatus, Phase, Reason, Rule, Side
+from matchengine.exchange.types import CommandType, ExecType, OrdStatus, Reason, Side
 
-ACCOUNTS = (0, 1, 2, 3, 2**32 - 1)
-TEXTS = {number_of(text): text for text in ("a", "order-7", "x" * 36, "007")}
 #: The lasting facts about an order.
 FACTS = ("entry_time", "ord_type", "time_in_force", "attributes")
-
-
-def changed_commands(packed, change):
-    """The records of a batch, with other fields in each command."""
-    commands = list(unpack_commands(packed[8:]))
-    return b"".join(msgspec.structs.replace(each, **change(each)).pack() for each in commands)
-
-
-def next_batches(chance, engine):
-    """Batches of any kind for the instrument that the symbol S1 has now, and for S2."""
-    pick = chance.choice
-    number, kind = engine.find_instrument("S1").number, chance.random()
-    if kind < 0.04:
-        everyone = CommandRecord(CommandType.CANCEL_ALL, instrument=number)
-        lot = pick((1, 10, 100))
-        definition = instrument_batch(b"S1", quantity_decimals=2, lot=lot, reserved=Listing.CHANGE)
-        return [pack_batch(everyone.pack(), KIND_RULES), definition]
-    if kind < 0.2:
-        # An auction between two changes of what its fills cost, or one that ends by time.
-        fees = [(pick((Rule.MAKER_FEE, Rule.TAKER_FEE)), pick((0, 1, 777, 10**6, -1))) for _ in range(3)]
-        booking = (Rule.POSITIONS, pick((0, 1, 1, 1)))
-        phase = (Rule.PHASE, pick((Phase.CONTINUOUS, Phase.CONTINUOUS, Phase.OPENING_AUCTION)))
-        rules = [*fees, booking, phase, (Rule.CONTINUOUS_AT, pick((0, engine.time % A_DAY + 4)))]
-        chance.shuffle(rules)
-        return [rules_batch(*rules, instrument=number)]
-    if kind < 0.3:
-        names = dict(zip(NAMES, TEXTS, strict=False))
-        records = changed_commands(
-            batch(*(random_command(chance) for _ in range(20))),
-            lambda each: {name: names.get(old := getattr(each, name), old) for name in ("cl_ord_id", "orig_cl_ord_id")},
-        )
-        return [text_batch([(account, text) for account in ACCOUNTS for text in TEXTS.values()], records)]
-    packed = pick((random_batch, random_batch, random_unseen_batch))(chance)
-    if packed[1] not in (KIND_ORDERS, KIND_RULES) or number == 1:
-        return [packed]
-    records = changed_commands(packed, lambda each: {"instrument": number} if each.instrument == 1 else {})
-    return [pack_batch(records, packed[1])]
 
 
 class Model:
@@ -75,11 +31,13 @@ class Model:
 
     def __init__(self, engine, seen):
         self.engine, self.seen = engine, seen
+        self.accounts = set()
         self.sequences, self.notionals = Counter(), Counter()
         self.facts, self.quantities, self.last, self.times = {}, {}, {}, {}
 
     def execute(self, packed, time, index, fulls, moved):
         engine = self.engine
+        self.accounts |= {full.account for full in fulls}
         before = self._positions()
         books = {each.number: engine.book_sequence(each.number) for each in engine.instruments}
         execution = engine.begin(packed, time)
@@ -100,10 +58,10 @@ class Model:
         for full in fulls:
             self._check(full, packed)
         self._check_fills([full for full in fulls if full.exec_type == ExecType.TRADE], before)
-        assert all(self.sequences[account] == engine.account_sequence(account) for account in ACCOUNTS)
+        assert all(self.sequences[account] == engine.account_sequence(account) for account in self.accounts)
 
     def _positions(self):
-        pairs = ((account, each.number) for account in ACCOUNTS for each in self.engine.instruments)
+        pairs = ((account, each.number) for account in self.accounts for each in self.engine.instruments)
         found = {pair: self.engine.position(*pair) for pair in pairs}
         sums = {pair: (each.bought, each.sold, each.fees) for pair, each in found.items() if each}
         return defaultdict(lambda: (0, 0, 0), {pair: each for pair, each in sums.items() if any(each)})
@@ -114,8 +72,9 @@ class Model:
         is_numbered = self.engine.level and not is_rejection
         self.sequences[full.account] += bool(is_numbered)
         assert full.sequence == (self.sequences[full.account] if is_numbered else 0)
-        texts = TEXTS.get(full.cl_ord_id, ""), TEXTS.get(full.orig_cl_ord_id, "")
-        assert (full.text_id, full.orig_text_id) == texts
+        texts = full.text_id, full.orig_text_id
+        for text, number in zip(texts, (full.cl_ord_id, full.orig_cl_ord_id), strict=True):
+            assert text == (self.engine.text_id(full.account, number) if number >= FIRST_TEXT else "")
         self.seen["texts"] += all(texts)
         if full.exec_type != ExecType.TRADE:
             assert (full.liquidity, full.fee, full.position) == (0, None, None)
@@ -159,7 +118,7 @@ class Model:
         assert positions == self._positions()
 
     def open_orders(self):
-        return [order for account in ACCOUNTS for order in self.engine.open_orders(account)]
+        return [order for account in self.accounts for order in self.engine.open_orders(account)]
 
     def forget(self):
         """Only the books know the open orders."""
@@ -188,48 +147,39 @@ class Model:
                 assert status.exchange_time == self.times.get(order.order_id, 0)
 
 
-def recorded(engine, packed, time, index):
-    """The full reports of a batch, on the way that a node takes for it, and how far it has taken the sequences."""
-    begun = (engine.begin_few if few_orders(packed) else engine.begin)(packed, time, None, index)
-    while not isinstance(begun, tuple) and begun.step() is None:
-        pass
-    engine.take_updates(), engine.take_phases()
-    return b"".join(engine.take_full_reports()), tuple(engine.take_sequences())
-
-
-def run_flow(seed, builds, batches=40):
-    """AssertionError unless the builds agree with each other and with the model; returns what has happened."""
-    chance, seen = random.Random(seed), Counter()
-    level = chance.choice((0, 1, 2, 4, 6, *4 * [NEWEST_LEVEL]))
-    engines = [listed(build(chance.getrandbits(62), level=level, is_recorded=True), 2) for build in builds]
-    model = Model(listed(MatchingEngine(level=level), 2), seen)
-    pace = chance.choice((1, 1, A_DAY // 5))
-    for index in range(1, batches):
-        if index == batches // 2 and level < NEWEST_LEVEL:
-            for engine in (*engines, model.engine):
-                engine.raise_level(NEWEST_LEVEL)
-            model.forget()
-        for packed in next_batches(chance, model.engine):
-            ((fulls, moved),) = {recorded(engine, packed, index * pace, index) for engine in engines}
-            model.execute(packed, index * pace, index, list(unpack_full_reports(fulls)), list(moved))
-        if chance.random() < 0.15:
-            (snapshot,) = {b"".join(engine.snapshot()) for engine in engines}
-            engines = [build(chance.getrandbits(62), is_recorded=True) for build in builds]
-            for engine in engines:
-                engine.restore([snapshot])
-            if model.engine.level < NEWEST_LEVEL:
+def run_flow(build, seed):
+    """AssertionError unless the full reports of a history agree with the model; returns what has happened."""
+    level, seen = (7, 0, 7, 2, 7, 6, 7, 4)[seed % 8], Counter()
+    engine = build(seed, level=level, is_recorded=True)
+    model = Model(MatchingEngine(level=level), seen)
+    for index, event in enumerate(events(seed, engine, NEWEST_LEVEL), 1):
+        if isinstance(event, Batch):
+            engine.execute(event.packed, event.time, index)
+            fulls = list(unpack_full_reports(b"".join(engine.take_full_reports())))
+            model.execute(event.packed, event.time, index, fulls, engine.take_sequences())
+        elif isinstance(event, Rise):
+            for each in (engine, model.engine):
+                each.raise_level(event.level)
+            if event.level >= KERNEL_LEVEL:
                 model.forget()
-        model.check_status(engines[0])
+        elif isinstance(event, Restore):
+            engine.restore(engine.snapshot())
+            if engine.level < RECORDED_ORDERS:
+                model.forget()
+        else:
+            model.check_status(engine)
     return seen
 
 
-def test_the_builds_write_equal_and_true_full_reports():
-    for seed in range(6):
-        assert run_flow(seed, BUILDS.values())["0"]
+@every_build
+def test_full_reports_are_true(build):
+    for seed in range(3):
+        assert run_flow(build, seed)["0"]
 
 
+@needs_kernel
 @pytest.mark.long
 def test_they_are_true_in_every_kind_of_event():
-    seen = sum((run_flow(seed, BUILDS.values()) for seed in range(6, 50)), Counter())
+    seen = sum((run_flow(MatchingEngine, seed) for seed in range(3, 60)), Counter())
     fills = [(part.name, cost) for part in Liquidity if part for cost in ("booked", "free")]
     assert set(seen) == {*map(chr, ExecType), *fills, "texts", "seeded", "new sizes", "fills in notices"}

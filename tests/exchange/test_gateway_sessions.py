@@ -6,6 +6,7 @@ import pytest
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, reports, terms
 from hypothesis import given
 from hypothesis import strategies as st
+from implementations import ReferenceEngine, every_build
 
 from matchengine.exchange.client_ids import number_of, pack_text
 from matchengine.exchange.gateway_sessions import (
@@ -20,11 +21,9 @@ from matchengine.exchange.gateway_sessions import (
 )
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_SESSION_ORDERS, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import OrdType, Reason
 
 CLAIM, STORE, FORGET = SessionAction
-ENGINES = pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
 
 
 def store(name, epoch, *numbers):
@@ -46,9 +45,9 @@ def told(engine, content):
     return [report.short() for report in reports(engine.execute(content, 0))]
 
 
-@ENGINES
-def test_the_last_claim_counts(engine_class):
-    engine = engine_class()
+@every_build
+def test_the_last_claim_counts(build):
+    engine = build()
     assert change(engine, SessionChange(CLAIM, "A")) == [GatewaySession(1)]
     assert change(engine, store("A", 1, 5, 6, 4, 3)) == [GatewaySession(1, 5, 6, 4, 3)]
     assert change(engine, SessionChange(CLAIM, "A")) == [GatewaySession(2, 5, 6, 4, 3)]
@@ -57,9 +56,9 @@ def test_the_last_claim_counts(engine_class):
     assert change(engine, SessionChange(FORGET, "A"), store("A", 2, 9), store("A", 0, 9)) == 3 * [GatewaySession()]
 
 
-@ENGINES
-def test_a_gateway_cannot_go_on_with_a_session_that_was_forgotten_and_claimed_again(engine_class):
-    engine = listed(engine_class())
+@every_build
+def test_a_gateway_cannot_go_on_with_a_session_that_was_forgotten_and_claimed_again(build):
+    engine = listed(build())
     ((epoch, *_),) = change(engine, SessionChange(CLAIM, "A"))
     change(engine, SessionChange(FORGET, "A"))
     (claimed,) = change(engine, SessionChange(CLAIM, "A"))
@@ -69,9 +68,9 @@ def test_a_gateway_cannot_go_on_with_a_session_that_was_forgotten_and_claimed_ag
     ]
 
 
-@ENGINES
-def test_orders_are_executed_if_and_only_if_their_numbers_are_stored(engine_class):
-    engine = listed(engine_class())
+@every_build
+def test_orders_are_executed_if_and_only_if_their_numbers_are_stored(build):
+    engine = listed(build())
     change(engine, SessionChange(CLAIM, "B"), SessionChange(CLAIM, "A"), SessionChange(CLAIM, "B"))
     stop = terms(stop=105) + new(3, BUY, 1, 106, kind=OrdType.STOP_LIMIT)
     orders = (new(1, BUY, 1, 100), new(2, BUY, 1, 100), stop, new(4, SELL, 1, 100), cancel(1))
@@ -88,14 +87,14 @@ def test_orders_are_executed_if_and_only_if_their_numbers_are_stored(engine_clas
     assert engine.gateway_sessions.all() == {"A": GatewaySession(2, 8), "B": GatewaySession(3)}
 
 
-@ENGINES
-def test_texts_follow_the_changes(engine_class):
-    engine = listed(engine_class())
+@every_build
+def test_texts_follow_the_changes(build):
+    engine = listed(build())
     change(engine, SessionChange(CLAIM, "A"))
     order = new(number_of("a-1"), BUY, 1, 100)
     content = session_batch([(0, 1, store("A", 1, 2))], order, texts=pack_text(1, "a-1"))
     assert len(told(engine, content)) == 1
-    assert engine.client_ids.text(1, number_of("a-1")) == "a-1"
+    assert engine.text_id(1, number_of("a-1")) == "a-1"
 
 
 ORDER = new(1, BUY, 1, 100)
@@ -117,9 +116,9 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("content", MALFORMED.values(), ids=MALFORMED.keys())
-@ENGINES
-def test_a_malformed_batch_changes_nothing(engine_class, content):
-    engine = listed(engine_class())
+@every_build
+def test_a_malformed_batch_changes_nothing(build, content):
+    engine = listed(build())
     change(engine, SessionChange(CLAIM, "A"))
     before = engine.state_hash()
     (report,) = reports(engine.execute(content, 0))
@@ -127,9 +126,9 @@ def test_a_malformed_batch_changes_nothing(engine_class, content):
     assert engine.state_hash() == before
 
 
-@ENGINES
-def test_below_level_4_there_are_none(engine_class):
-    engine = listed(engine_class(level=3))
+@every_build
+def test_below_level_4_there_are_none(build):
+    engine = listed(build(level=3))
     for content in (pack_changes([SessionChange(CLAIM, "A")]), session_batch([], ORDER)):
         (report,) = reports(engine.execute(content, 0))
         assert Reason(report.reason) is Reason.MALFORMED_BATCH
@@ -138,9 +137,9 @@ def test_below_level_4_there_are_none(engine_class):
     assert engine.state_hash() == before
 
 
-@ENGINES
-def test_from_level_7_on_a_session_knows_when_its_numbers_began(engine_class):
-    engine = listed(engine_class(level=6))
+@every_build
+def test_from_level_7_on_a_session_knows_when_its_numbers_began(build):
+    engine = listed(build(level=6))
     change(engine, SessionChange(CLAIM, "A"), SessionChange(CLAIM, "B"))
     dated = store("A", 1, 5, 6, 4, 3, 99)
     for content in (pack_changes([dated]), session_batch([(0, 1, dated)], ORDER)):

@@ -22,6 +22,7 @@ from exchange_tools import (
 )
 from hypothesis import given
 from hypothesis import strategies as st
+from implementations import every_build
 
 from matchengine.exchange import grants as grants_module
 from matchengine.exchange.client_ids import number_of
@@ -30,7 +31,6 @@ from matchengine.exchange.grants import LAST_ACCOUNT, MAX_SPLIT_RANGES, pack_gra
 from matchengine.exchange.layout import COMMAND
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, OrdType, Reason
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.raft.types import Entry
@@ -144,14 +144,14 @@ def test_a_trader_rules_nothing(data):
     assert market.machine.state_hash() == before
 
 
-@pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
-def test_grants_are_in_the_state(engine_class):
-    one, other = listed(engine_class()), listed(engine_class())
+@every_build
+def test_grants_are_in_the_state(build):
+    one, other = listed(build()), listed(build())
     for trader in ("tom", "ann"):
         assert change(one, trader, (1, 5)) == []
     for trader in ("ann", "tom"):
         assert change(other, trader, (4, 5), (1, 3)) == []
-    assert one.state_hash() == other.state_hash() != listed(engine_class()).state_hash()
+    assert one.state_hash() == other.state_hash() != listed(build()).state_hash()
 
 
 def test_a_snapshot_brings_the_grants_back():

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import random
-
 import pytest
 from exchange_tools import (
     BUY,
@@ -18,19 +16,15 @@ from exchange_tools import (
     run,
     terms,
 )
-from kernel_builds import BUILDS
-from random_batches import executed, random_batch
+from implementations import BUILDS, every_build
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_RULES, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import DaySummary, Position
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, Limit, Listing, OrdType, Phase, Reason, Rule
 
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 
-
-@pytest.fixture(params=[MatchingEngine, ReferenceEngine])
+@pytest.fixture(params=BUILDS.values(), ids=BUILDS)
 def engine(request):
     return listed(request.param(), 2)
 
@@ -49,8 +43,9 @@ def trade(engine, quantity=6, price=100, **more):
     run(engine, new(1, SELL, quantity, price, account=2, **more), new(1, BUY, quantity, price, **more))
 
 
-def test_a_change_takes_everything_along_in_the_new_sizes():
-    engine = listed(MatchingEngine())
+@every_build
+def test_a_change_takes_everything_along_in_the_new_sizes(build):
+    engine = listed(build())
     engine.execute(rules_batch((Rule.POSITIONS, 1), (Rule.TAKER_FEE, 10_000), (Rule.HIGH_PRICE, 120)), 0)
     engine.execute(rules_batch((Rule.MAX_AMOUNT, 2000), (Rule.MIN_QUANTITY, 2), (Rule.PRICE_DIGITS, 3)), 0)
     engine.execute(limits_batch(1, (Limit.MAX_POSITION, 9), (Limit.MAX_ORDER_AMOUNT, 999), instrument=1), 0)
@@ -89,8 +84,9 @@ def test_a_number_that_would_have_a_fraction_stops_a_change(engine):
     assert relist(engine, Listing.CHANGE, lot=5) == (3, Reason.NONE)
 
 
-def test_without_positions_the_last_price_is_rounded():
-    engine = listed(MatchingEngine())
+@every_build
+def test_without_positions_the_last_price_is_rounded(build):
+    engine = listed(build())
     trade(engine, price=103)
     assert relist(engine, Listing.CHANGE, tick=10) == (2, Reason.NONE)
     assert engine.last_price(2) == 10
@@ -128,62 +124,15 @@ def test_operators_name_the_instrument_whose_orders_they_cancel(engine):
 
 
 def test_below_level_3_there_are_only_new_instruments():
-    for build in (MatchingEngine, ReferenceEngine):
-        engine = listed(build(level=2))
-        assert relist(engine, Listing.CHANGE) == (0, Reason.INVALID_INSTRUMENT)
-        assert relist(engine, Listing.DELIST) == (0, Reason.INVALID_INSTRUMENT)
-        assert [each.reason for each in cancel_for_all(engine)] == [Reason.MALFORMED_BATCH]
+    engine = listed(MatchingEngine(level=2))
+    assert relist(engine, Listing.CHANGE) == (0, Reason.INVALID_INSTRUMENT)
+    assert relist(engine, Listing.DELIST) == (0, Reason.INVALID_INSTRUMENT)
+    assert [each.reason for each in cancel_for_all(engine)] == [Reason.MALFORMED_BATCH]
 
 
-def test_a_snapshot_with_a_symbol_that_is_listed_twice_is_refused():
-    engine = listed(MatchingEngine(), 2)
+@every_build
+def test_a_snapshot_with_a_symbol_that_is_listed_twice_is_refused(build):
+    engine = listed(build(), 2)
     damaged = b"".join(engine.snapshot()).replace(b"S2", b"S1")
     with pytest.raises(ValueError, match="instrument 1 has the symbol of a later one"):
         engine.restore([damaged])
-
-
-def _aimed(packed, numbers):
-    """A batch whose commands for instruments 1 and 2 are for those that have their symbols now."""
-    aimed = bytearray(packed)
-    for start in range(BATCH_HEADER.size, len(packed) - COMMAND.size + 1, COMMAND.size):
-        if aimed[start] != CommandType.TERMS and aimed[start + 4] in numbers and not any(aimed[start + 5 : start + 8]):
-            aimed[start + 4] = numbers[aimed[start + 4]]
-    return bytes(aimed)
-
-
-def _random_listing(chance, symbol):
-    sizes = {
-        "price_decimals": chance.choice((2, 3)),
-        "tick": chance.choice((1, 2, 5, 10)),
-        "lot": chance.choice((1, 1, 3)),
-    }
-    return instrument_batch(symbol, reserved=chance.choice((1, 1, 1, 1, 2)), **sizes)
-
-
-@pytest.mark.long(every=6)
-@every_build
-@pytest.mark.parametrize("seed", range(6))
-def test_instruments_change_as_in_the_reference(build, seed):
-    chance = random.Random(seed)
-    engine, reference = listed(build(seed), 2), listed(ReferenceEngine(), 2)
-    numbers, changes = {1: 1, 2: 2}, 0
-    for time in range(150):
-        packed = [_aimed(random_batch(chance, most=10), numbers)]
-        which = chance.choice((1, 2))
-        if chance.random() < 0.2:
-            record = COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, numbers[which], *(6 * (0,)))
-            packed += [BATCH_HEADER.pack(VERSION, KIND_RULES, 0, 1) + record] * (chance.random() < 0.9)
-            packed += [_random_listing(chance, b"S%d" % which), instrument_batch(b"S%d" % which)]
-        for each in packed:
-            assert executed(engine, each, time, chance.choice((1, 2, 7, 10_000))) == reference.execute(each, time)
-        found = engine.find_instrument(f"S{which}").number
-        changes += found != numbers[which]
-        numbers[which] = found
-        if chance.random() < 0.2:
-            engine, restored = build(chance.getrandbits(62)), engine
-            engine.restore(restored.snapshot())
-        engine.check()
-        assert engine.state_hash() == reference.state_hash()
-        for number in numbers.values():
-            assert engine.day_statistics(number) == reference.day_statistics(number)
-    assert changes > 5

@@ -21,16 +21,16 @@ from exchange_tools import (
     run,
     terms,
 )
+from implementations import BUILDS, every_build, needs_kernel
 
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.reference_book import ReferenceEngine
 from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdStatus, Reason, Rule
 
 LEAVES = OrderFlag.QUANTITY_IS_LEAVES
 LOSE = OrderFlag.LOSE_PLACE
 
 
-@pytest.fixture(params=[MatchingEngine, ReferenceEngine])
+@pytest.fixture(params=BUILDS.values(), ids=BUILDS)
 def engine(request):
     return listed(request.param(), 2)
 
@@ -322,6 +322,7 @@ def test_the_largest_numbers_fit(engine):
     assert engine.depth(1, 9) == ([], [(most, 2 * most, 2)]), "a sum beyond 64 bits is exact"
 
 
+@needs_kernel
 def test_one_order_sweeps_thousands():
     engine = listed(MatchingEngine())
     for start in range(0, 5000, 1000):
@@ -343,9 +344,9 @@ def test_a_cancel_has_no_quantity(engine, quantity):
     assert report.short() == "CANCELED CANCELED #1 leaves=0 cum=0"
 
 
-@pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
-def test_icebergs_of_level_1_stay_but_do_not_grow(engine_class):
-    engine = listed(engine_class(level=1))
+@every_build
+def test_icebergs_of_level_1_stay_but_do_not_grow(build):
+    engine = listed(build(level=1))
     assert lines(engine, terms(display=1) + new(1, SELL, 300, 101)) == ["NEW NEW #1 leaves=300 cum=0"]
     engine.raise_level(2)
     refused = "CANCEL_REJECTED NEW #0 leaves=300 cum=0 INVALID_DISPLAY_QUANTITY"
@@ -355,10 +356,10 @@ def test_icebergs_of_level_1_stay_but_do_not_grow(engine_class):
 
 
 @pytest.mark.long(every=2)
-@pytest.mark.parametrize("engine_class", [MatchingEngine, ReferenceEngine])
-def test_at_most_a_thousand_orders_share_another_one(engine_class):
+@every_build
+def test_at_most_a_thousand_orders_share_another_one(build):
     """They stay in the book, so that every order of a batch could trade with all of them."""
-    engine = listed(engine_class())
+    engine = listed(build())
     engine.execute(rules_batch((Rule.PRO_RATA, 1)), 0)
     engine.execute(batch(*(new(name, SELL, 10**6, 100) for name in range(1, 1002))), 0)
     assert fills(engine, new(2000, BUY, 1001, 100)) == [(1, 1001, 100)]
@@ -390,7 +391,5 @@ def test_an_answer_has_only_reports_of_the_accounts_that_its_commands_name(engin
 
 
 def test_no_instrument_is_anonymous_below_level_3():
-    for build in (MatchingEngine, ReferenceEngine):
-        engine = listed(build(level=2))
-        (report,) = reports(engine.execute(rules_batch((Rule.ANONYMOUS, 1)), 0))
-        assert report.reason == Reason.INVALID_RULE
+    (report,) = reports(listed(MatchingEngine(level=2)).execute(rules_batch((Rule.ANONYMOUS, 1)), 0))
+    assert report.reason == Reason.INVALID_RULE

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from kernel_builds import BUILDS
+from implementations import every_build
 from worked_examples import Market
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.levels import LENIENT_CHANGES, REPORTED_ADMISSIONS
-
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
+from matchengine.exchange.levels import LENIENT_CHANGES, NEWEST_LEVEL, REPORTED_ADMISSIONS
 
 
 @pytest.mark.parametrize("levels", [(2, NEWEST_LEVEL), (3, NEWEST_LEVEL), (3, 4, NEWEST_LEVEL)])

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, IOC, SELL, batch, cancel, limits_batch, listed, new, reduce, replace, run, terms
-from kernel_builds import BUILDS
+from implementations import every_build, restored
 
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import Limit, OrderFlag, OrdType, Reason, SelfTrade, TimeInForce
 
-every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 #: Account 2 sells 3 at 100, and account 1 has bids of 5 and 4.
 BEFORE = (new(9, SELL, 3, 100, account=2), new(1, BUY, 5, 99), new(2, BUY, 4, 98))
 TRADES = [SelfTrade.CANCEL_NEWEST, SelfTrade.CANCEL_OLDEST, SelfTrade.CANCEL_BOTH, SelfTrade.DECREMENT]
@@ -47,20 +47,23 @@ def test_open_quantities_are_counted(build, scene):
     run(engine, *BEFORE)
     for command in scene:
         engine.execute(batch(command), 0)
-        engine.check()  # adds up the open orders, and compares
+        engine.check()
+        position = engine.position(1, 1)
+        room = 1000 - position.bought + position.sold
+        room -= sum(order.leaves_qty for order in engine.open_orders(1) if order.side == BUY)
+        told = run(engine, new(50, BUY, room + 1, 1), new(50, BUY, room, 1), cancel(50))
+        assert [report.reason for report in told] == [Reason.POSITION_OUT_OF_LIMITS, 0, 0]
 
 
 @every_build
-def test_orders_from_before_the_limit_and_before_level_3_count(build):
-    for is_late in (True, False):
-        engine = listed(build(level=2 if is_late else 3))
-        run(engine, *BEFORE)
-        engine.execute(limits_batch(1, (Limit.MAX_POSITION, 10), instrument=1), 0)
-        if is_late:
-            assert [report.reason for report in run(engine, new(3, BUY, 10, 97), cancel(3))] == [0, 0]
-            engine.raise_level(3)
-        assert [report.reason for report in run(engine, new(3, BUY, 2, 97))] == [Reason.POSITION_OUT_OF_LIMITS]
-        restored = build()
-        restored.restore(engine.snapshot())
-        assert [report.reason for report in run(restored, new(3, BUY, 2, 97))] == [Reason.POSITION_OUT_OF_LIMITS]
-        assert [report.reason for report in run(restored, new(3, BUY, 1, 97))] == [0]
+@pytest.mark.parametrize(("first", "last"), [(2, 3), (3, 3), (2, NEWEST_LEVEL), (NEWEST_LEVEL, NEWEST_LEVEL)])
+def test_orders_from_before_the_limit_and_before_level_3_count(build, first, last):
+    engine = listed(build(level=first))
+    run(engine, *BEFORE)
+    engine.execute(limits_batch(1, (Limit.MAX_POSITION, 10), instrument=1), 0)
+    if first == 2:
+        assert [report.reason for report in run(engine, new(3, BUY, 10, 97), cancel(3))] == [0, 0]
+    engine.raise_level(last)
+    for each in (restored(engine), engine):
+        told = run(each, new(3, BUY, 2, 97), new(3, BUY, 1, 97))
+        assert [report.reason for report in told] == [Reason.POSITION_OUT_OF_LIMITS, 0]

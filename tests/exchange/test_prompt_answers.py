@@ -6,10 +6,11 @@ import random
 
 import pytest
 from exchange_tools import BUY, SELL, batch, instrument_batch, market, new, reports
-from random_batches import random_banded_batch, random_batch, random_unseen_batch
+from implementations import needs_kernel
+from random_batches import random_batch
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.layout import BATCH_HEADER, few_orders
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import A_DAY, MAX_INT64, Reason
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.raft.types import Entry
@@ -50,13 +51,13 @@ def told(exchange, index):
     return exchange.index, [*exchange.journal.view.tables[-1].batches(index - 1)], changes
 
 
-@pytest.mark.parametrize("kind", [random_batch, random_unseen_batch, random_banded_batch])
+@pytest.mark.long(every=2)
 @pytest.mark.parametrize("seed", range(4))
-def test_answers_journal_and_state_are_those_of_steps(kind, seed):
+def test_answers_journal_and_state_are_those_of_steps(seed):
     chance, pair, time = random.Random(seed), Pair(level=NEWEST_LEVEL - seed), 1
     for _ in range(300):
         time += chance.choice((-1, 0, 1, 2, A_DAY // 9 * (seed % 2)))
-        pair.put(kind(chance, 4), max(time, 0))
+        pair.put(random_batch(chance, 4), max(time, 0))
         if chance.random() < 0.02:
             pair.restore()
         if chance.random() < 0.02:
@@ -65,10 +66,11 @@ def test_answers_journal_and_state_are_those_of_steps(kind, seed):
     assert pair.at_once > 20
 
 
+@needs_kernel
 def test_an_order_with_many_fills_goes_on_in_steps():
     pair = Pair()
-    pair.put(batch(*(new(number, SELL, 1, 100) for number in range(1, 1001))))
-    assert len(reports(pair.put(batch(market(2000, BUY, 1000))))) == 2001
+    pair.put(batch(*(new(number, SELL, 1, 100) for number in range(1, 1201))))
+    assert len(reports(pair.put(batch(market(2000, BUY, 1200))))) == 2401
     assert pair.at_once == 0
 
 

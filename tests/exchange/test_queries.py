@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, replace, run
+from implementations import BUILDS, every_build, needs_kernel
 
+from matchengine.exchange import matching_engine
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import Quote
 
 
-@pytest.fixture
-def engine():
+@pytest.fixture(params=BUILDS.values(), ids=BUILDS)
+def engine(request):
     """Three lots of 10 at each of 100, 110, ..., 140 offered, and at each of 50, 60, ..., 90 bid."""
-    engine = listed(MatchingEngine())
+    engine = listed(request.param())
     offers = [new(price * 10 + n, SELL, 10, price) for price in range(100, 150, 10) for n in range(3)]
     bids = [new(price * 10 + n, BUY, 10, price) for price in range(50, 100, 10) for n in range(3)]
     engine.execute(batch(*offers, *bids), 0)
@@ -46,6 +48,7 @@ def test_orders_are_queued_by_price_and_time(engine):
     assert (len(queued(engine, SELL)), queued(engine, SELL, 0)) == (15, [])
 
 
+@needs_kernel
 def test_a_long_queue_is_read_in_parts():
     engine = listed(MatchingEngine())
     for start in range(1, 20_001, 1000):
@@ -72,6 +75,7 @@ def test_price_of_a_quantity(engine):
     assert engine.quote(1, SELL, 999) == Quote(10_500, 150, False)
 
 
+@needs_kernel
 def test_a_quote_over_many_levels_is_taken_in_parts():
     engine = listed(MatchingEngine())
     for start in range(1, 20_001, 1000):
@@ -84,15 +88,17 @@ def test_a_quote_over_many_levels_is_taken_in_parts():
     assert engine.short_quote(1, SELL, 3) == Quote(0, 0, False)
 
 
-def test_the_amount_of_a_quote_may_be_of_any_size():
-    engine = listed(MatchingEngine())
+@every_build
+def test_the_amount_of_a_quote_may_be_of_any_size(build):
+    engine = listed(build())
     run(engine, new(1, SELL, 2**62, 2**31 - 1), new(2, SELL, 2**31 - 1, 2**62), new(3, SELL, 5, 2**63 - 1))
     amount = 2**62 * (2**31 - 1) + (2**31 - 1) * 2**62 + 5 * (2**63 - 1)
     assert engine.quote(1, BUY, 2**63 - 1) == Quote(amount, 2**62 + 2**31 + 4, False)
 
 
-def test_many_products_of_a_quote_may_exceed_64_bits_together():
-    engine = listed(MatchingEngine())
+@every_build
+def test_many_products_of_a_quote_may_exceed_64_bits_together(build):
+    engine = listed(build())
     prices = range(2**31 - 21, 2**31 - 1)
     engine.execute(batch(*(new(n, SELL, 2**31 - 1, price) for n, price in enumerate(prices, 1))), 0)
     assert engine.quote(1, BUY, 2**62) == Quote(sum(prices) * (2**31 - 1), 20 * (2**31 - 1), False)
@@ -117,3 +123,10 @@ def test_orders_by_either_id(engine):
     assert engine.order(1, 901) is None
     assert engine.order(1, 5).leaves_qty == 7
     assert engine.order(2, 1) is engine.order_by_id(31) is engine.order_by_id(0) is None
+
+
+def test_a_side_is_the_same_in_pages_of_any_size(engine, monkeypatch):
+    whole = engine.depth(1, 9), queued(engine, BUY), engine.quote(1, SELL, 149)
+    for page in (1, 2, 3):
+        monkeypatch.setattr(matching_engine, "_PAGE", page)
+        assert (engine.depth(1, 9), queued(engine, BUY), engine.quote(1, SELL, 149)) == whole

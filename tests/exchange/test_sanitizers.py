@@ -9,32 +9,15 @@ import sys
 from pathlib import Path
 
 import pytest
-from random_batches import answers_hash
-
-from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
+from implementations import needs_kernel
+from sanitized import digests
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
-#: These compiled modules have all the code.  The others only give it names, so the usual ones will do.
-CODE = ("native__mypyc*.so", "fast_path*.so", "fast_recorder*.so")
-BUILD = """
-import runpy, setuptools
-setup = setuptools.setup
-has_code = lambda module: module.name.endswith(("__mypyc", ".fast_path", ".fast_recorder"))
-setuptools.setup = lambda ext_modules, **options: setup(ext_modules=[*filter(has_code, ext_modules)], **options)
-runpy.run_path("setup.py")
-"""
-SEEDS = range(60)
-#: For the fast path, which checks no index.  MATCHENGINE_FAST_PATH_SEEDS asks for a longer run.
-FAST_SEEDS = range(int(os.environ.get("MATCHENGINE_FAST_PATH_SEEDS", "10")))
-PROGRAM = """
-from fast_path_batches import compare_builds
-from random_batches import answers_hash
-from matchengine.exchange.matching_engine import MatchingEngine
-assert sum(compare_builds(seed)["commands"] for seed in {FAST_SEEDS}) > 1000
-print(*(answers_hash(MatchingEngine, seed, 40) for seed in {SEEDS}))
-"""
+KERNEL = Path("src/matchengine/exchange/kernel")
+#: MATCHENGINE_SANITIZED_SEEDS asks for a longer run.
+SEEDS = int(os.environ.get("MATCHENGINE_SANITIZED_SEEDS", "48"))
 
 
 def _libraries():
@@ -51,27 +34,33 @@ def _libraries():
     os.environ.get("MATCHENGINE_SANITIZE") != "1",
     reason="compiling the kernel again takes most of a minute; .ci/run does it, as does MATCHENGINE_SANITIZE=1",
 )
-@pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled")
+@needs_kernel
 def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     libraries = _libraries()
     if libraries is None:
         pytest.skip("gcc's libasan is not installed")
     for name in ("setup.py", "pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, tmp_path)
-    shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns(*CODE, "__pycache__", "*.egg-info"))
+    shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns("*.so", "__pycache__", "*.egg-info"))
+    for source in tmp_path.rglob("*.pyx"):
+        if source.parent != tmp_path / KERNEL:
+            source.unlink()
     # No optimization, because compiling takes longer than the test.
     flags = {"CFLAGS": f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined", "LDFLAGS": SANITIZERS}
     subprocess.run(
-        [sys.executable, "-c", BUILD, "--quiet", "build_ext", "--inplace"],
+        [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
         cwd=tmp_path,
         env=os.environ | flags | {"MATCHENGINE_COMPILE": "1"},
         check=True,
     )
+    (module,) = (tmp_path / KERNEL).glob("*.so")
+    assert b"__asan_report_load" in module.read_bytes()
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM.format(SEEDS=SEEDS, FAST_SEEDS=FAST_SEEDS)],
+        [sys.executable, HERE / "sanitized.py", str(SEEDS)],
         env=os.environ
         | {
-            "PYTHONPATH": os.pathsep.join(map(str, (tmp_path / "src", HERE))),
+            "PYTHONPATH": str(tmp_path / "src"),
+            "MATCHENGINE_REQUIRE_COMPILED": "1",
             "LD_PRELOAD": " ".join(libraries),
             # Every allocation gets its own borders; the interpreter frees little at its end.
             "PYTHONMALLOC": "malloc",
@@ -82,5 +71,5 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
         check=False,
     )
     assert (done.returncode, done.stderr) == (0, "")
-    # The reference is not asked here: plain Python is slow under the sanitizers, and other tests compare with it.
-    assert done.stdout.split() == [answers_hash(MatchingEngine, seed, 40) for seed in SEEDS]
+    # Plain Python is slow under the sanitizers, so other tests compare the same seeds with the reference book.
+    assert done.stdout.split() == digests(SEEDS)

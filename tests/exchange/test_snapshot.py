@@ -24,31 +24,25 @@ from exchange_tools import (
 )
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from implementations import BUILDS, every_build, needs_kernel, restored
 
-from matchengine.exchange import matching_engine
-from matchengine.exchange.base_engine import NEWEST_LEVEL
-from matchengine.exchange.layout import COMMAND, MAX_ACCOUNTS
-from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
-from matchengine.exchange.reference_book import ReferenceEngine
+from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import (
     _COUNTERS,
     _HEADER,
     ACCOUNT,
     ORDER,
     RULE,
-    encode_endings,
-    encode_head,
-    encode_header,
-    encode_orders,
-    encode_sequences,
 )
-from matchengine.exchange.types import CommandType, ExecType, OrdType, Phase, Reason, Rule, TimeInForce
+from matchengine.exchange.types import CommandType, ExecType, OrdType, Phase, Rule, TimeInForce
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 
 
-def _small():
-    engine = listed(MatchingEngine(), 2)
+def _small(build=MatchingEngine):
+    engine = listed(build(), 2)
     engine.execute(batch(new(1, SELL, 5, 100), new(2, SELL, 5, 100), new(3, BUY, 4, 99), new(4, BUY, 2, 100)), 77)
     return engine
 
@@ -56,36 +50,41 @@ def _small():
 SMALL = b"".join(_small().snapshot())
 
 
-def _restore(content):
-    engine = MatchingEngine()
+def _restore(build, content):
+    engine = build()
     engine.restore([content])
     return engine
 
 
-def test_the_queue_order_survives_even_where_ids_tell_another():
-    engine = listed(MatchingEngine())
+@every_build
+def test_the_queue_order_survives_even_where_ids_tell_another(build):
+    engine = listed(build())
     engine.execute(batch(new(1, SELL, 5, 100), new(2, SELL, 5, 100), new(3, SELL, 5, 100), replace(1, 6, 100)), 0)
-    copy = _restore(b"".join(engine.snapshot()))
+    copy = _restore(build, b"".join(engine.snapshot()))
     answer = reports(copy.execute(batch(new(9, BUY, 15, 100)), 0))
     assert [report.cl_ord_id for report in answer[2::2]] == [2, 3, 1]
 
 
-def test_counters_and_time_survive():
-    copy = _restore(SMALL)
+@every_build
+def test_counters_and_time_survive(build):
+    copy = _restore(build, SMALL)
     assert copy.time == 77
     ack, taker, _ = reports(copy.execute(batch(new(9, BUY, 1, 100)), 0))
     assert (ack.order_id, taker.trade_id) == (5, 2)
 
 
+@needs_kernel
 @pytest.mark.parametrize("count", [4095, 4096, 4097, 8192])
 def test_blocks_of_orders_may_be_full(count):
     engine = listed(MatchingEngine(), 2)
     for start in range(1, count + 1, 1000):
         names = range(start, min(start + 1000, count + 1))
         engine.execute(batch(*(new(name, SELL, 1, 1 + name % 7) for name in names)), 0)
-    copy = _restore(b"".join(engine.snapshot()))
-    assert copy.state_hash() == engine.state_hash()
-    assert sum(level[2] for level in copy.depth(1, 9)[1]) == count
+    snapshot = b"".join(engine.snapshot())
+    for build in BUILDS.values():
+        copy = _restore(build, snapshot)
+        assert b"".join(copy.snapshot()) == snapshot
+        assert sum(level[2] for level in copy.depth(1, 9)[1]) == count
 
 
 @pytest.mark.parametrize(
@@ -99,25 +98,27 @@ def test_blocks_of_orders_may_be_full(count):
         ((2, 2, 5), (2, 2, -5)),
     ],
 )
-def test_an_impossible_order_is_refused(old, new_bytes):
-    engine = listed(MatchingEngine())
+@every_build
+def test_an_impossible_order_is_refused(build, old, new_bytes):
+    engine = listed(build())
     engine.execute(batch(new(1, SELL, 5, 100), new(2, SELL, 5, 100)), 0)
     content = b"".join(engine.snapshot())
     before, after = (ORDER.pack(number, name, 1, 100, leaves, 0) for number, name, leaves in (old, new_bytes))
     assert content.count(before) == 1
     with pytest.raises(ValueError, match="snapshot: "):
-        _restore(content.replace(before, after))
+        _restore(build, content.replace(before, after))
 
 
-def test_orders_out_of_place_are_refused():
-    engine = listed(MatchingEngine())
+@every_build
+def test_orders_out_of_place_are_refused(build):
+    engine = listed(build())
     engine.execute(batch(new(1, BUY, 5, 99), new(2, SELL, 5, 101)), 0)
     content = b"".join(engine.snapshot())
     bid, ask = ORDER.pack(1, 1, 1, -99, 5, 0), ORDER.pack(2, 2, 1, 101, 5, 0)
     assert bid + ask in content
     for crossing in (ask + bid, bid + ORDER.pack(2, 2, 1, 99, 5, 0), bid + ORDER.pack(2, 2, 1, 101, 5, 2**63 - 5)):
         with pytest.raises(ValueError, match="snapshot: "):
-            _restore(content.replace(bid + ask, crossing))
+            _restore(build, content.replace(bid + ask, crossing))
 
 
 def _ruled():
@@ -136,11 +137,9 @@ def _ruled():
 RULED = b"".join(_ruled().snapshot())
 
 
-@pytest.mark.parametrize("piece", [1, 512])
-def test_what_is_ruled_planned_and_joined_survives(piece, monkeypatch):
-    """A restore takes orders in pieces, and joins partners in pieces."""
-    monkeypatch.setattr(matching_engine, "_PIECE", piece)
-    copy = _restore(RULED)
+@every_build
+def test_what_is_ruled_planned_and_joined_survives(build):
+    copy = _restore(build, RULED)
     copy.check()
     assert copy.state_hash() == _ruled().state_hash()
     assert copy.next_end() == 400
@@ -161,15 +160,16 @@ def test_what_is_ruled_planned_and_joined_survives(piece, monkeypatch):
         (ACCOUNT.pack(7, 400), ACCOUNT.pack(7, 0)),
     ],
 )
-def test_an_impossible_rule_or_timer_is_refused(old, damaged):
+@every_build
+def test_an_impossible_rule_or_timer_is_refused(build, old, damaged):
     assert RULED.count(old) == 1
     with pytest.raises(ValueError, match="snapshot: "):
-        _restore(RULED.replace(old, damaged))
+        _restore(build, RULED.replace(old, damaged))
 
 
-def _reached(level=NEWEST_LEVEL):
+def _reached(build=MatchingEngine, level=NEWEST_LEVEL):
     """The last trade was at 95, before an auction that still goes on: it has reached the stops 95 and 96, not 94."""
-    engine = listed(MatchingEngine(level=level))
+    engine = listed(build(level=level))
     engine.execute(batch(new(1, BUY, 1, 95), new(2, SELL, 1, 95)), 0)
     engine.execute(rules_batch((Rule.PHASE, Phase.VOLATILITY_AUCTION)), 0)
     stops = (terms(stop=price) + new(price, SELL, 1, 0, kind=OrdType.STOP) for price in (94, 95, 96))
@@ -183,9 +183,10 @@ def _triggered(engine):
     return [report.cl_ord_id for report in answer if report.exec_type == ExecType.TRIGGERED]
 
 
-@pytest.mark.parametrize("begin", [lambda: _restore(b"".join(_reached().snapshot())), _reached])
-def test_a_stop_that_was_reached_before_the_snapshot_is_triggered_behind_it(begin):
-    engine = begin()
+@pytest.mark.parametrize("is_restored", [True, False])
+@every_build
+def test_a_stop_that_was_reached_before_the_snapshot_is_triggered_behind_it(build, is_restored):
+    engine = restored(_reached(build)) if is_restored else _reached(build)
     engine.check()
     assert engine.state_hash() == _reached().state_hash()
     assert [order.stop_price for order in engine.open_orders(1) if order.stop_price] == [94, 95, 96]
@@ -194,109 +195,54 @@ def test_a_stop_that_was_reached_before_the_snapshot_is_triggered_behind_it(begi
 
 def test_stops_that_level_3_has_left_waiting_are_kept_when_the_level_is_raised():
     assert _triggered(_reached(level=3)) == []
-    raised = _reached(level=3)
-    raised.raise_level(4)
-    assert _triggered(raised) == [96, 95]
+    for level in (4, NEWEST_LEVEL):
+        raised = _reached(level=3)
+        raised.raise_level(level)
+        assert _triggered(raised) == [96, 95]
 
 
 @pytest.mark.parametrize("stop", [-1, 0, 2**63 - 1])
-def test_an_impossible_stop_price_is_refused(stop):
+@every_build
+def test_an_impossible_stop_price_is_refused(build, stop):
     content = b"".join(_reached().snapshot())
     kept = (0).to_bytes(8, "little") + (96).to_bytes(8, "little") + bytes(20)
     assert content.count(kept) == 1
     with pytest.raises(ValueError, match="snapshot: "):
-        _restore(content.replace(kept, kept[:8] + stop.to_bytes(8, "little", signed=True) + kept[16:]))
+        _restore(build, content.replace(kept, kept[:8] + stop.to_bytes(8, "little", signed=True) + kept[16:]))
 
 
 @pytest.mark.parametrize("partner", [0, 1, 2, 9])
-def test_an_impossible_partner_is_refused(partner):
+@every_build
+def test_an_impossible_partner_is_refused(build, partner):
     """Order 2 is joined with order 3."""
     joined = bytes(28) + (3).to_bytes(8, "little")
     assert RULED.count(joined) == 1
     with pytest.raises(ValueError, match="snapshot: "):
-        _restore(RULED.replace(joined, bytes(28) + partner.to_bytes(8, "little")))
-
-
-crowded = pytest.mark.skipif(not IS_COMPILED, reason="a million accounts take plain Python ten seconds")
-CROWDED = [pytest.param(MatchingEngine, marks=crowded), ReferenceEngine]
-
-
-@crowded
-def test_the_number_of_accounts_is_limited_also_within_a_batch():
-    """Accounts that are known may go on, and a rejection does not count."""
-    known = dict.fromkeys(range(1, MAX_ACCOUNTS - 1), 1)
-    instruments = listed(MatchingEngine()).instruments
-    head = encode_header(1, 0) + encode_head(0, 0, instruments) + encode_sequences([(len(known), 0)], known)
-    engine = _restore(head + b"".join((*encode_orders([], 1), *encode_orders([], 1), *encode_endings([]))))
-    accounts = [MAX_ACCOUNTS + n for n in (1, 2, 1, 3, 4)] + [7]
-    answer = reports(engine.execute(batch(*(new(n, SELL, 1, 9, account=a) for n, a in enumerate(accounts, 1))), 0))
-    assert [Reason(report.reason).name for report in answer] == [
-        *["NONE"] * 3, *["TOO_MANY_ACCOUNTS"] * 2, "NONE",
-    ]  # fmt: skip
-
-
-def _crowded(engine_class, level, accounts):
-    """An engine in which the first accounts have had a report, each of them."""
-    known = dict.fromkeys(range(1, accounts + 1), 1)
-    if engine_class is ReferenceEngine:
-        engine = listed(ReferenceEngine(level))
-        engine.account_sequences.update(known)
-        return engine
-    head = encode_header(1, 0) + encode_head(0, 0, listed(MatchingEngine()).instruments)
-    body = (encode_sequences([(0, 0)], known), *encode_orders([], 1), *encode_orders([], 1), *encode_endings([]))
-    engine = _restore(head + b"".join(body))
-    engine.raise_level(level)
-    return engine
-
-
-@pytest.mark.parametrize("engine_class", CROWDED)
-def test_a_cancellation_adds_no_account_beyond_the_limit(engine_class):
-    engine = _crowded(engine_class, 2, MAX_ACCOUNTS - 1)
-    asked = [COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, 0, MAX_ACCOUNTS + n, *(5 * (0,))) for n in (0, 1, 0)]
-    told = [Reason(report.reason).name for report in reports(engine.execute(batch(*asked), 0))]
-    assert told == ["NONE", "TOO_MANY_ACCOUNTS", "NONE"]
-
-
-@pytest.mark.long(every=2)
-@pytest.mark.parametrize("engine_class", CROWDED)
-def test_accounts_that_level_1_has_let_in_beyond_the_limit_only_cancel(engine_class):
-    """Positions have no room for them: they would be those of the first accounts."""
-    beyond, first = MAX_ACCOUNTS + 1, 1
-    engine = _crowded(engine_class, 1, beyond)
-    engine.execute(batch(new(1, SELL, 2, 9, account=beyond), new(2, SELL, 2, 9, account=beyond)), 0)
-    engine.raise_level(2)
-    engine.execute(rules_batch((Rule.POSITIONS, 1)), 0)
-    cancel_all = COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, 0, beyond, *(5 * (0,)))
-    orders = (new(1, BUY, 2, 9, account=5), new(3, SELL, 1, 9, account=beyond), terms(end=1) + cancel_all, cancel_all)
-    told = reports(engine.execute(batch(*orders), 0))
-    assert [Reason(report.reason).name for report in told[-4:]] == [*(2 * ["TOO_MANY_ACCOUNTS"]), "NONE", "NONE"]
-    if engine_class is MatchingEngine:
-        assert engine.position(first, 1) is None
-        assert engine.position(5, 1).bought == 2
-    else:
-        assert list(engine.accounts.positions) == [(5, 1)]
+        _restore(build, RULED.replace(joined, bytes(28) + partner.to_bytes(8, "little")))
 
 
 def test_replicas_agree_on_the_day_from_level_2_on():
     """Snapshots of level 1 have no statistics, so a node that was restored from one has missed trades."""
-    engine, restored = listed(MatchingEngine(level=1)), MatchingEngine()
+    engine, again = listed(MatchingEngine(level=1)), MatchingEngine()
     engine.execute(batch(new(1, SELL, 5, 100), new(2, BUY, 3, 100)), 77)
-    restored.restore(engine.snapshot())
-    for each in (engine, restored):
+    again.restore(engine.snapshot())
+    for each in (engine, again):
         each.raise_level(2)
         each.execute(batch(new(3, BUY, 1, 100)), 78)
         assert each.day_statistics(1).volume == 1
-    assert b"".join(engine.snapshot()) == b"".join(restored.snapshot())
+    assert b"".join(engine.snapshot()) == b"".join(again.snapshot())
 
 
-def test_a_frozen_snapshot_does_not_move():
-    engine = _small()
+@every_build
+def test_a_frozen_snapshot_does_not_move(build):
+    engine = _small(build)
     chunks = engine.snapshot()
     engine.execute(batch(cancel(1), reduce(2, 1), new(8, SELL, 1, 105)), 99)
     engine.execute(instrument_batch(b"LATER"), 0)
     assert b"".join(chunks) == SMALL
 
 
+@needs_kernel
 def test_chunks_are_small():
     engine = listed(MatchingEngine())
     for start in range(1, 30_000, 1000):
@@ -309,10 +255,11 @@ def test_chunks_are_small():
     assert copy.state_hash() == engine.state_hash()
 
 
-def test_a_snapshot_cut_short_is_refused():
+@every_build
+def test_a_snapshot_cut_short_is_refused(build):
     for length in range(len(SMALL)):
         with pytest.raises(ValueError, match="snapshot: "):
-            _restore(SMALL[:length])
+            _restore(build, SMALL[:length])
 
 
 DAMAGE = {
@@ -326,20 +273,22 @@ DAMAGE = {
 
 
 @pytest.mark.parametrize("content", DAMAGE.values(), ids=DAMAGE.keys())
-def test_damage_is_refused_and_changes_nothing(content):
-    engine = _small()
+@every_build
+def test_damage_is_refused_and_changes_nothing(build, content):
+    engine = _small(build)
     with pytest.raises(ValueError, match="snapshot: "):
         engine.restore([content])
     assert engine.state_hash() == _small().state_hash()
 
 
 @given(st.integers(0, len(SMALL) - 1), st.integers(1, 255))
-@settings(max_examples=300)
-def test_a_changed_byte_is_refused_or_gives_a_sound_exchange(at, change):
+@settings(max_examples=100)
+@every_build
+def test_a_changed_byte_is_refused_or_gives_a_sound_exchange(build, at, change):
     content = bytearray(SMALL)
     content[at] ^= change
     try:
-        engine = _restore(bytes(content))
+        engine = _restore(build, bytes(content))
     except ValueError:
         return
     assert b"".join(engine.snapshot()) == bytes(content)
@@ -349,9 +298,10 @@ def test_a_changed_byte_is_refused_or_gives_a_sound_exchange(at, change):
 
 
 @given(st.lists(st.binary(max_size=40), max_size=6))
-def test_rubbish_is_refused(chunks):
+@every_build
+def test_rubbish_is_refused(build, chunks):
     with pytest.raises(ValueError, match="snapshot: "):
-        MatchingEngine().restore(chunks)
+        build().restore(chunks)
 
 
 def test_the_state_hash_does_not_depend_on_the_process():
@@ -359,7 +309,7 @@ def test_the_state_hash_does_not_depend_on_the_process():
     program = (
         "from exchange_tools import *\n"
         "from matchengine.exchange.matching_engine import MatchingEngine\n"
-        "engine = listed(MatchingEngine(), 9)\n"
+        "engine = listed(MatchingEngine(kernel=False), 9)\n"
         "places = [{'instrument': 1 + n % 9, 'account': n % 4} for n in range(500)]\n"
         "orders = [new(n, 1 + n % 2, 1 + n % 7, 99 + n % 5, **places[n]) for n in range(1, 500)]\n"
         "answer = engine.execute(batch(*orders), 5)\n"

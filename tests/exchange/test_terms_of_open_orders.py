@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, SELL, batch, listed, new, rules_batch, run, terms
-from kernel_builds import BUILDS
+from implementations import every_build, restored
 
-from matchengine.exchange.kernel.codes import A_DAY, SELF_TRADE_SHIFT
-from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import OrdType, Phase, Rule, SelfTrade, TimeInForce, Trail
+from matchengine.exchange.types import A_DAY, OrderFlag, OrdType, Phase, Rule, SelfTrade, TimeInForce, Trail
 
 OPENING, CLOSE = TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE
 
@@ -18,11 +16,11 @@ def told(engine, name):
     return order.time_in_force, order.expire_time, order.display, order.trail, order.self_trade, order.partner
 
 
-@pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
-def test_an_order_tells_the_terms_that_the_kernel_keeps(build):
+@every_build
+def test_an_order_tells_the_terms_that_the_books_keep(build):
     engine = listed(build())
     run(engine, new(1, BUY, 1, 1000), new(2, SELL, 1, 1000))
-    stop = {"kind": OrdType.STOP, "flags": SelfTrade.DECREMENT << SELF_TRADE_SHIFT}
+    stop = {"kind": OrdType.STOP, "flags": SelfTrade.DECREMENT * OrderFlag.SELF_TRADE}
     orders = batch(
         new(3, BUY, 9, 900),
         terms(display=2) + new(4, BUY, 9, 900, tif=TimeInForce.DAY),
@@ -42,15 +40,14 @@ def test_an_order_tells_the_terms_that_the_kernel_keeps(build):
         (TimeInForce.GTC, 0, 0, -150, 0, 0),
         (CLOSE, 0, 0, 0, 0, 0),
     ]
-    restored = build()
-    restored.restore(engine.snapshot())
-    assert restored.open_orders(1) == engine.open_orders(1)
+    assert restored(engine).open_orders(1) == engine.open_orders(1)
 
 
-@pytest.mark.parametrize("level", [3, 5])
+@pytest.mark.parametrize("level", [3, 5, 6])
 @pytest.mark.parametrize(("phase", "auction"), [(Phase.PRE_OPEN, OPENING), (Phase.CLOSING_AUCTION, CLOSE)])
-def test_an_order_for_an_auction_tells_which(level, phase, auction):
-    engine = listed(MatchingEngine(level=level))
+@every_build
+def test_an_order_for_an_auction_tells_which(build, level, phase, auction):
+    engine = listed(build(level=level))
     engine.execute(rules_batch((Rule.PHASE, phase)), 0)
     run(engine, new(1, BUY, 9, 900, tif=auction))
     assert told(engine, 1) == (auction, 0, 0, 0, 0, 0)

@@ -1,86 +1,83 @@
-"""The rules of trades are not met by an exchange that breaks one of them."""
+"""No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents."""
 
 from __future__ import annotations
 
-import random
+from random import Random
 
 import pytest
-from exchange_tools import batch, listed, new, rules_batch
-from random_batches import random_command, random_rules
-from trade_rules import TradeRules
+from exchange_tools import BUY, SELL, batch, listed, market, new, rules_batch
+from implementations import every_build
+from random_batches import Market
+from trade_rules import TradeRules, executed
 
-from matchengine.exchange.reference_book import ReferenceEngine
-from matchengine.exchange.types import MAX_INT64, OrdType, Rule, Side, UpdateAction
-
-
-class NoLimits(ReferenceEngine):
-    def _meets(self, instrument, side, price):
-        return super()._meets(instrument, side, price and price + (1 if side == Side.BUY else -1))
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import OrderFlag, Rule
 
 
-class WorstFirst(ReferenceEngine):
-    def _meets(self, instrument, side, price):
-        return sorted(super()._meets(instrument, side, price), key=lambda order: (-order.rank[0], order.rank[1:]))
+def _trade(engine, seed):
+    flow, rules = Market(Random(seed)), TradeRules(listed(engine, 2))
+    # At level 1, an iceberg of an extreme quantity would trade for ever.
+    if engine.level != 1:
+        flow.vary()
+    flow.most, flow.setting_share, flow.texts, flow.odd_share = 1, 0.1, {}, 0
+    for time in range(0, 200 * flow.pace, flow.pace):
+        flow.follow(engine, time)
+        packed = flow.batch()
+        rules.check(packed, *executed(engine, packed, time))
 
 
-class NewestFirst(ReferenceEngine):
-    def _meets(self, instrument, side, price):
-        return sorted(super()._meets(instrument, side, price), key=lambda order: (*order.rank[:3], -order.place))
+@pytest.mark.long(every=6)
+@pytest.mark.parametrize("seed", range(24))
+@every_build
+def test_the_rules_hold(build, seed):
+    _trade(build(is_recorded=True), seed)
 
 
-class NoPrevention(ReferenceEngine):
-    def _take(self, command, taker, self_trade):
-        return super()._take(command, taker, 0)
+@pytest.mark.long(every=7)
+@pytest.mark.parametrize("seed", range(2 * NEWEST_LEVEL))
+def test_they_hold_at_lower_levels(seed):
+    _trade(MatchingEngine(level=NEWEST_LEVEL - 1 - seed % NEWEST_LEVEL, is_recorded=True), seed)
 
 
-class SilentReductions(ReferenceEngine):
-    def _update(self, action, *change):
-        if action != UpdateAction.REDUCED:
-            super()._update(action, *change)
+# --- the check itself ----------------------------------------------------------------------
 
 
-class NoStaticBand(ReferenceEngine):
-    def _band(self, instrument):
-        return 0, MAX_INT64
-
-
-class NoCeiling(ReferenceEngine):
-    def _highest_price(self, order):
-        return MAX_INT64
-
-
-def trade(reference, seed):
-    chance, rules = random.Random(seed), TradeRules(listed(reference, 2))
-    for time in range(400):
-        rules.execute(random_rules(chance) if chance.random() < 0.05 else batch(random_command(chance)), time)
+def _offered():
+    """An engine with offers of account 1 at 100, 100 and 150, and the rules that follow it."""
+    engine = listed(MatchingEngine(is_recorded=True))
+    rules = TradeRules(engine)
+    for name, price in enumerate((100, 100, 150), 1):
+        rules.check(packed := batch(new(name, SELL, 1, price)), *executed(engine, packed))
+    return engine, rules
 
 
 @pytest.mark.parametrize(
-    ("build", "fault"),
+    ("tamper", "fault"),
     [
-        (NoLimits, "beyond the limit"),
-        (WorstFirst, "a better price waits"),
-        (NewestFirst, "an earlier order waits"),
-        (NoPrevention, "a self-trade"),
-        (SilentReductions, "the feed is not the book"),
+        (lambda reports, updates: ([reports[0]._replace(price=149), *reports[1:]], updates), "beyond the limit"),
+        (lambda reports, updates: (reports, updates[::-1]), "a better price waits"),
+        (lambda reports, updates: (reports, updates[1:]), "an earlier order waits"),
+        (lambda reports, updates: (reports, updates[:-1]), "the feed is not the book"),
     ],
 )
-def test_a_broken_rule_is_noticed(build, fault):
+def test_a_wrong_report_or_update_is_noticed(tamper, fault):
+    engine, rules = _offered()
     with pytest.raises(AssertionError, match=fault):
-        for seed in range(10):
-            trade(build(), seed)
+        rules.check(packed := batch(new(9, BUY, 3, 150)), *tamper(*executed(engine, packed)))
 
 
 @pytest.mark.parametrize(
-    ("build", "settings", "fault"),
+    ("flags", "settings", "fault"),
     [
-        (NoStaticBand, [(Rule.STATIC_BAND, 5), (Rule.REFERENCE_PRICE, 100)], "outside the static band"),
-        (NoCeiling, [(Rule.MAX_AMOUNT, 200)], "beyond the largest amount"),
+        (OrderFlag.SELF_TRADE, [], "a self-trade"),
+        (0, [(Rule.STATIC_BAND, 5), (Rule.REFERENCE_PRICE, 100)], "outside the static band"),
+        (0, [(Rule.MAX_AMOUNT, 300)], "beyond the largest amount"),
     ],
 )
-def test_a_market_order_that_goes_too_far_is_noticed(build, settings, fault):
-    rules = TradeRules(listed(build(), 2))
-    for packed in (rules_batch(*settings), batch(new(1, Side.SELL, 1, 100)), batch(new(2, Side.SELL, 1, 150))):
-        rules.execute(packed, 0)
+def test_a_choice_or_rule_without_effect_is_noticed(flags, settings, fault):
+    engine, rules = _offered()
+    told = executed(engine, batch(market(9, BUY, 3)))
+    engine.execute(rules_batch(*settings), 0)
     with pytest.raises(AssertionError, match=fault):
-        rules.execute(batch(new(3, Side.BUY, 2, 0, kind=OrdType.MARKET)), 0)
+        rules.check(batch(market(9, BUY, 3, flags=flags)), *told)

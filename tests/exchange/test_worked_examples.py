@@ -6,9 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
+from implementations import every_build
 from worked_examples import Market, examples
-
-from matchengine.exchange.matching_engine import MatchingEngine
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = {name: (DOCS / f"{name}.md").read_text() for name in ("orders", "auctions", "risk")}
@@ -16,8 +15,9 @@ EXAMPLES = [example for page in PAGES.values() for example in examples(page)]
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: example.title)
-def test_a_worked_example(example):
-    assert Market(MatchingEngine()).play(example) == example.lines
+@every_build
+def test_a_worked_example(build, example):
+    assert Market(build()).play(example) == example.lines
 
 
 def test_there_are_many_examples_and_each_has_its_own_title():

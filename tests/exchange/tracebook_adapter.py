@@ -73,7 +73,7 @@ class TracebookAdapter:
         self._steps = Instrument(0, "", decimals, config.quantity_decimal_places, int(tick.replace(".", "")), 1)
         self._self_trade = SELF_TRADE[config.self_trade_policy] * OrderFlag.SELF_TRADE
         self._is_pro_rata = config.matching_algorithm == "pro_rata"
-        self._engine = MatchingEngine()
+        self._engine, self._reference = MatchingEngine(), MatchingEngine(kernel=False)
         self._state = BookState()
 
     def apply(self, event, index):
@@ -81,7 +81,7 @@ class TracebookAdapter:
         # There, only these two open a book that does not exist yet.
         if event.op in {"new", "clear"} and self._engine.find_instrument(event.symbol) is None:
             self._open_book(event.symbol)
-        answer = reports(self._engine.execute(batch(*self._commands(event)), index))
+        answer = reports(self._execute(batch(*self._commands(event)), index))
         self._state = self._books()
         outcome, trades = _outcome(event, answer), self._trades(event, answer)
         return Observation(index, outcome, trades, self._state.digest(), self._state.order_count)
@@ -95,12 +95,18 @@ class TracebookAdapter:
 
     # --- commands --------------------------------------------------------------------------
 
+    def _execute(self, packed, time):
+        """One run of the suite judges both the kernel and the reference book."""
+        answer = self._engine.execute(packed, time)
+        assert answer == self._reference.execute(packed, time)
+        return answer
+
     def _open_book(self, symbol):
         steps = self._steps
         decimals = steps.price_decimals, steps.quantity_decimals
-        self._engine.execute(instrument_batch(symbol.encode(), *decimals, steps.tick_size, steps.lot_size), 0)
+        self._execute(instrument_batch(symbol.encode(), *decimals, steps.tick_size, steps.lot_size), 0)
         number = len(self._engine.instruments)
-        self._engine.execute(rules_batch((Rule.PRO_RATA, self._is_pro_rata), instrument=number), 0)
+        self._execute(rules_batch((Rule.PRO_RATA, self._is_pro_rata), instrument=number), 0)
 
     def _commands(self, event):
         """The commands for one event: one, or one for each account that has orders in a book to clear."""

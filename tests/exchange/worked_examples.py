@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from exchange_tools import BUY, SELL, batch, limits_batch, listed, reports, rules_batch, terms
 
-from matchengine.exchange.layout import ANSWER_HEADER, COMMAND, REPORT
+from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, COMMAND, REPORT
 from matchengine.exchange.types import (
     A_DAY,
     FLOATING,
@@ -225,17 +225,11 @@ class Market:
         return " | ".join(sides) or "empty"
 
     def _orders(self):
-        """(side, price, name, shown quantity), read from a snapshot, which has them in order."""
-        kernel = self.engine._kernel._books
-        for side in (2, 3):
-            level = kernel.levels.best[side]
-            while level:
-                n = kernel.levels.first[level]
-                while n:
-                    name = name_of(kernel.orders.account(n), kernel.orders.cl_ord_id[n])
-                    yield side - 1, abs(kernel.levels.key[level]), name, kernel.orders.leaves[n]
-                    n = kernel.orders.behind(n)
-                level = kernel.levels.worse[level]
+        """(side, price, name, shown quantity)"""
+        queues = b"".join(self.engine.queue(1, BUY) + self.engine.queue(1, SELL))
+        for _, side, _, _, order_id, price, shown, _ in BOOK_UPDATE.iter_unpack(queues):
+            order = self.engine.order_by_id(order_id)
+            yield side, price, name_of(order.account, order.cl_ord_id), shown
 
 
 def _time(clock: re.Match[str]) -> int:

@@ -725,7 +725,6 @@ DECODERS: dict[str, Decoder] = {
     "session answer": Decoder(_answer, (ValueError,), (b"\1\1\0\0" + bytes(8) + b"payload",)),
     "exchange snapshot": Decoder(_exchange_snapshot, (ValueError,), (b"".join(_engine().snapshot()),)),
     "full exchange snapshot": Decoder(full_exchange.run_snapshot, (ValueError,), full_exchange.SNAPSHOTS),
-    "recorded orders": Decoder(full_exchange.run_recorded_orders, (ValueError,), full_exchange.RECORDED_ORDERS),
     "full reports": Decoder(full_exchange.run_full_reports, (ValueError, LookupError), full_exchange.FULL_REPORTS),
     "packed batch": Decoder(
         _batch_at_engine,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.codec import CommandRecord, CommandType, Definition, pack_batch, pack_definition
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.journal.block_files import DamageError, JournalDirectory

@@ -75,7 +75,7 @@ def test_simulations_hold(run_blocks):
 
 @pytest.mark.long
 def test_the_longer_tests_pass(run_blocks):
-    campaign, batches = block_with("--traces 200"), block_with("fast_path_batches")
+    campaign, batches = block_with("--traces 200"), block_with("compared_histories")
     run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
 
 

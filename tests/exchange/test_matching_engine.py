@@ -1,4 +1,4 @@
-"""The base of both engines: headers, bounds, time, instruments, newer layouts."""
+"""What is not about orders: headers, bounds, time, instruments, newer layouts."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from exchange_tools import (
     new,
     reports,
 )
+from implementations import every_build
 
 from matchengine.errors import NewerVersionError
 from matchengine.exchange.layout import MAX_COMMANDS, MAX_INSTRUMENTS, NewerLayoutError
@@ -52,13 +53,15 @@ def test_a_malformed_batch_is_answered_with_one_reject_and_changes_nothing(conte
     assert engine.state_hash() == before
 
 
-def test_the_largest_batch_is_executed():
-    engine = listed(MatchingEngine())
+@every_build
+def test_the_largest_batch_is_executed(build):
+    engine = listed(build())
     assert len(reports(engine.execute(batch(*[ORDER] * MAX_COMMANDS), 0))) == MAX_COMMANDS
 
 
-def test_an_empty_batch_is_legal():
-    assert reports(MatchingEngine().execute(batch(), 0)) == []
+@every_build
+def test_an_empty_batch_is_legal(build):
+    assert reports(build().execute(batch(), 0)) == []
 
 
 def test_a_newer_layout_raises_and_changes_nothing():
@@ -114,8 +117,9 @@ def test_a_symbol_is_taken_once():
     assert instrument_answer(engine.execute(instrument_batch(b"S1"), 0)) == (0, Reason.DUPLICATE_INSTRUMENT)
 
 
-def test_the_number_of_instruments_is_bounded():
-    engine = listed(MatchingEngine(), MAX_INSTRUMENTS)
+@every_build
+def test_the_number_of_instruments_is_bounded(build):
+    engine = listed(build(), MAX_INSTRUMENTS)
     assert instrument_answer(engine.execute(instrument_batch(b"MORE"), 0)) == (0, Reason.TOO_MANY_INSTRUMENTS)
     assert reports(engine.execute(batch(new(1, BUY, 5, 100, instrument=MAX_INSTRUMENTS)), 0))[0].order_id == 1
 

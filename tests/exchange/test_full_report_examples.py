@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import struct
 
 import pytest
 from exchange_tools import (
@@ -20,21 +21,17 @@ from exchange_tools import (
     terms,
     text_batch,
 )
-from kernel_builds import BUILDS
+from implementations import BUILDS, needs_kernel, restored
 
-from matchengine.exchange import client_ids
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.codec import Attributes
 from matchengine.exchange.full_reports import ORDER_STATUS, WAITS, count_full_reports, unpack_full_reports
-from matchengine.exchange.layout import MAX_ACCOUNTS
-from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
-from matchengine.exchange.recorder import RecordedOrder
-from matchengine.exchange.snapshot import encode_endings, encode_head, encode_header, encode_orders, encode_sequences
+from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import A_DAY, MAX_INT64, Listing, OrderFlag, OrdType, Rule, SelfTrade, TimeInForce
 
 OLDEST, DECREMENT = (each * OrderFlag.SELF_TRADE for each in (SelfTrade.CANCEL_OLDEST, SelfTrade.DECREMENT))
 POST_ONLY, KEEP_PRICE = OrderFlag.POST_ONLY, OrderFlag.KEEP_PRICE
-compiled = pytest.mark.skipif(not IS_COMPILED, reason="so many orders take plain Python too long")
 
 
 @pytest.fixture(params=BUILDS)
@@ -54,12 +51,6 @@ def fulls(engine, *commands, time=5):
 
 def taken(engine):
     return list(unpack_full_reports(b"".join(engine.take_full_reports())))
-
-
-def restored(engine, **options):
-    again = type(engine)(7, **options)
-    again.restore(engine.snapshot())
-    return again
 
 
 def test_an_order_has_the_quantity_that_it_had_last(engine):
@@ -128,24 +119,12 @@ def test_lots_may_become_so_small_that_a_position_needs_more_than_128_bits(engin
     assert [each.position for each in trade(engine, 1, 1, 3)] == [MAX_INT64 * 10**24 + 1, -MAX_INT64 * 10**24 - 1]
 
 
-def test_the_text_of_an_old_order_is_there_when_a_batch_with_many_others_ends_it(engine, monkeypatch):
-    monkeypatch.setattr(client_ids, "REMEMBERED", 8)
-    engine.execute(text_batch([(1, "old")], new(number_of("old"), SELL, 1, 9)), 1)
-    for round_ in range(3):
-        texts = [f"{round_}-{number}" for number in range(8)]
-        price = 9 if round_ == 2 else 1
-        orders = (new(number_of(text), BUY, 1, price, tif=TimeInForce.IOC, account=2) for text in texts)
-        engine.execute(text_batch([(2, text) for text in texts], *orders), 1)
-    assert {each.text_id for each in taken(engine)} == {"old", *texts}
-
-
 def test_an_open_order_has_a_status_without_any_journal(engine):
     engine.execute(text_batch([(1, "mine")], new(number_of("mine"), SELL, 5, 9), new(1, BUY, 2, 9)), 3)
     status = restored(engine, is_recorded=True).order_status(engine.order_by_id(1), 12)
     assert (status.exec_type, chr(status.ord_status), status.text_id, status.index) == (ORDER_STATUS, "1", "mine", 12)
     assert (status.order_qty, status.leaves_qty, status.cum_notional, status.entry_time) == (5, 3, 18, 3)
-    with pytest.raises(RuntimeError, match="is_recorded"):
-        restored(engine).order_status(engine.order_by_id(1))
+    assert restored(engine).order_status(engine.order_by_id(1), 12) == status
 
 
 # --- snapshots -----------------------------------------------------------------------------
@@ -176,13 +155,12 @@ def check_seeded(engine):
     assert [(each.cl_ord_id, each.cum_notional) for each in fills] == [(1, None), (2, 101)]
 
 
-def test_engines_that_record_and_others_restore_each_others_snapshots(build, engine):
+def test_engines_that_record_and_others_have_the_same_snapshots(build, engine):
     other = listed(build())
     for each in (engine, other):
         each.execute(batch(*ORDERS), 5)
-    assert engine.state_hash() == other.state_hash()
-    assert b"".join(restored(engine).snapshot()) == b"".join(other.snapshot())
-    check_seeded(restored(other, is_recorded=True))
+    assert b"".join(engine.snapshot()) == b"".join(other.snapshot())
+    assert (other.take_full_reports(), other.take_updates(), other.take_sequences()) == ((), (), [])
 
 
 def test_below_level_7_a_snapshot_has_nothing_recorded_and_then_all_nodes_know_the_same(build):
@@ -206,7 +184,8 @@ def test_a_frozen_snapshot_does_not_move(engine):
     assert b"".join(frozen) == expected
 
 
-FIRST, SECOND = (RecordedOrder(number, 5, 5, 5, OrdType.LIMIT, TimeInForce.GTC).pack() for number in (1, 2))
+#: order id, quantity, entry time, time of the last report, parts, order type, time in force, flags
+FIRST, SECOND = (struct.pack("<QqqqBBBB", number, 5, 5, 5, 0, OrdType.LIMIT, TimeInForce.GTC, 0) for number in (1, 2))
 
 
 def block(records):
@@ -226,9 +205,10 @@ def block(records):
         block(FIRST + SECOND[:-1]) + block(b""),
         block(FIRST + SECOND[:-1] + b"\x80") + block(b""),
         block(FIRST + SECOND[:32] + b"\4" + SECOND[33:]) + block(b""),
+        block(FIRST + SECOND[:8] + b"\6" + SECOND[9:]) + block(b""),
         b"\xff" * 4,
     ],
-    ids=range(11),
+    ids=range(12),
 )
 def test_damaged_records_are_refused_and_change_nothing(engine, ending):
     fulls(engine, new(1, BUY, 5, 9), new(2, BUY, 5, 9))
@@ -253,7 +233,7 @@ def test_a_batch_that_was_left_unfinished_is_never_followed_by_a_wrong_record(en
 # --- many orders ---------------------------------------------------------------------------
 
 
-@compiled
+@needs_kernel
 def test_many_orders_come_and_go_in_any_order():
     engine, chance, names = listed(MatchingEngine(3, is_recorded=True)), random.Random(1), []
     for time in range(1, 41):
@@ -268,39 +248,14 @@ def test_many_orders_come_and_go_in_any_order():
             engine = restored(engine, is_recorded=True)
 
 
-def steps_of(engine, packed):
-    execution, count = engine.begin(packed, 1), 1
-    while execution.step() is None:
-        count += 1
-    return count
-
-
-@compiled
-def test_very_many_fills_are_recorded_in_steps_and_seeds_too():
-    engines = [listed(MatchingEngine(level=6, is_recorded=each)) for each in (True, False)]
-    for engine in engines:
-        for start in range(1, 30_000, 1000):
-            engine.execute(batch(*(new(name, SELL, 1, 9) for name in range(start, start + 1000))), 1)
-        engine.raise_level(7)
-    assert steps_of(engines[0], batch()) > 30_000 // 4096
-    recorded, bare = (steps_of(engine, batch(market(1, BUY, 30_000, account=2))) for engine in engines)
-    chunks = engines[0].take_full_reports()
-    assert recorded - bare == 60_001 * 88 // 2**20
-    assert max(map(len, chunks)) <= 2**20
+@needs_kernel
+def test_the_full_reports_of_very_many_fills_come_in_chunks():
+    engine = listed(MatchingEngine(is_recorded=True))
+    for start in range(1, 30_000, 1000):
+        engine.execute(batch(*(new(name, SELL, 1, 9) for name in range(start, start + 1000))), 1)
+    engine.execute(batch(market(1, BUY, 30_000, account=2)), 1)
+    chunks, updates = engine.take_full_reports(), engine.take_updates()
+    assert all(0 < len(chunk) <= 2**20 for chunk in chunks + updates)
     assert sum(map(count_full_reports, chunks)) == 60_001
+    assert sum(map(len, updates)) == 30_000 * BOOK_UPDATE.size
     assert list(unpack_full_reports(chunks[-1]))[-2].cum_notional == 9 * 30_000
-
-
-@compiled
-@pytest.mark.long
-def test_an_account_beyond_the_limit_has_no_position_as_in_the_books(build):
-    known = dict.fromkeys(range(1, MAX_ACCOUNTS + 2), 1)
-    head = encode_header(1, 0) + encode_head(0, 0, listed(MatchingEngine()).instruments)
-    body = (encode_sequences([(0, 0)], known), *encode_orders([], 1), *encode_orders([], 1), *encode_endings([]))
-    engine = MatchingEngine(is_recorded=True)
-    engine.recorder_class = build.recorder_class
-    engine.restore([head, *body])
-    fulls(engine, new(1, SELL, 2, 9, account=MAX_ACCOUNTS + 1))
-    engine.raise_level(2)
-    engine.execute(rules_batch((Rule.POSITIONS, 1)), 0)
-    assert [each.position for each in fulls(engine, new(1, BUY, 2, 9, account=MAX_ACCOUNTS))[1:]] == [2, None]

@@ -1,0 +1,43 @@
+"""Digests of what an engine tells in random histories at released levels.
+
+As a program, it prints those of the installed version.  It uses only what the release 7f92ef4c has, so that this can
+compute them: released_histories.py > released_histories.txt
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+
+from random_histories import Batch, Restore, Rise, events
+
+from matchengine.exchange.matching_engine import MatchingEngine
+
+#: (first level, last level, seed)
+HISTORIES = [
+    (first, last, 1000 * first + 100 * last + number)
+    for first, last, count in ((0, 0, 3), (1, 1, 5), (2, 2, 8), (3, 3, 8), (4, 4, 8), (5, 5, 8), (6, 6, 24), (0, 6, 8))
+    for number in range(count)
+]
+
+
+def digest(build, first, last, seed, **options):
+    """The digest of all answers, notices, book updates, phases, snapshots and state hashes of a history."""
+    engine, told = build(level=first, is_recorded=True), sha256()
+    for event in events(seed, engine, last, **options):
+        if isinstance(event, Rise):
+            engine.raise_level(event.level)
+        elif isinstance(event, Batch):
+            told.update(engine.execute(event.packed, event.time))
+            told.update(b"".join(engine.take_notices() + engine.take_updates()))
+            told.update(b"".join(b"%d %d" % phase for phase in engine.take_phases()))
+        else:
+            snapshot = b"".join(engine.snapshot())
+            told.update(snapshot + engine.state_hash())
+            if isinstance(event, Restore):
+                engine.restore([snapshot])
+    return told.hexdigest()[:16]
+
+
+if __name__ == "__main__":
+    for history in HISTORIES:
+        print(*history, digest(MatchingEngine, *history))

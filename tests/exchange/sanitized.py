@@ -1,0 +1,52 @@
+"""What runs under the sanitizers.  As a program, it prints the digests for so many seeds: sanitized.py SEEDS"""
+
+from __future__ import annotations
+
+import sys
+from hashlib import sha256
+from random import Random
+
+from compared_histories import on_kernel
+from damaged_snapshots import damaged_snapshot, outcome, sound_snapshot
+from exchange_tools import batch
+from large_history import large_history
+from told_events import play
+
+from matchengine.exchange.layout import COMMAND
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import CommandType
+
+
+def _random_records(seed):
+    """The answers to records with a known type, and any bytes in some other places."""
+    chance, engine = Random(seed), MatchingEngine(is_recorded=True)
+    engine.restore([sound_snapshot(seed % 24)])
+    for kind in (1, 3, 4) * 3:
+        types = (CommandType.SET_RULE, CommandType.SET_LIMIT) if kind == 3 else list(CommandType)
+        records = [bytearray(COMMAND.pack(chance.choice(types), 1, 0x12, 0, 1, 1, 0, 1, 1, 99, 5)) for _ in range(20)]
+        for record in records:
+            for at in chance.sample(range(1, COMMAND.size), chance.choice((1, 2, 5, COMMAND.size - 1))):
+                record[at] = chance.getrandbits(8)
+        texts = chance.randbytes(chance.choice((0, 0, 4, 6, 50))) if kind == 4 else b""
+        yield engine.execute(bytes([1, kind]) + batch(*records)[2:] + texts, engine.time + 1)
+        engine.check()
+    yield b"".join(engine.snapshot())
+
+
+def _told(seeds):
+    engine = MatchingEngine(is_recorded=True)
+    yield [play(engine, event, index) for index, event in enumerate(large_history())]
+    yield [told for *_, told in on_kernel(0, batches=16, forgets_texts=True)]
+    for seed in range(seeds):
+        yield [told for *_, told in on_kernel(seed)]
+        yield [outcome(MatchingEngine, damaged_snapshot(number)) for number in range(20 * seed, 20 * seed + 20)]
+        yield list(_random_records(seed))
+
+
+def digests(seeds):
+    """Those of all that the kernel tells in histories, after damaged snapshots, and about random bytes."""
+    return [sha256(repr(told).encode()).hexdigest()[:16] for told in _told(seeds)]
+
+
+if __name__ == "__main__":
+    print(*digests(int(sys.argv[1])))

@@ -1,0 +1,110 @@
+"""The kernel and the reference book tell the same, byte for byte."""
+
+from __future__ import annotations
+
+from itertools import product
+
+import pytest
+from compared_histories import compare, on_kernel
+from damaged_snapshots import damaged_snapshot, outcome
+from exchange_tools import BUY, SELL, batch, cancel, listed, new, reports, rules_batch
+from implementations import BUILDS, ReferenceEngine, every_build, needs_kernel
+from large_history import large_history
+from told_events import difference, play
+
+from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import ExecType, Phase, Reason, Rule
+
+SEEDS = range(96)
+
+
+@needs_kernel
+@pytest.mark.long(every=7)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_in_a_random_history(seed):
+    compare(seed)
+
+
+@needs_kernel
+@pytest.mark.long
+def test_where_texts_are_forgotten():
+    compare(0, batches=16, forgets_texts=True)
+
+
+@needs_kernel
+@pytest.mark.long
+def test_with_thousands_of_orders_of_each_kind():
+    engines, longest = [build(is_recorded=True) for build in BUILDS.values()], 0
+    for index, event in enumerate(large_history()):
+        one, other = (play(engine, event, index) for engine in engines)
+        assert not difference(one, other)
+        longest = max(longest, len(one.get("full reports", b"")))
+    engines[0].check()
+    assert longest > 2 * 2**20
+
+
+@needs_kernel
+@pytest.mark.long
+def test_the_histories_reach_every_report_about_an_order():
+    chunks = (told.get("full reports", b"") for seed in SEEDS for *_, told in on_kernel(seed))
+    seen = {(report.exec_type, report.reason) for chunk in chunks for report in unpack_full_reports(chunk)}
+    assert {kind for kind, _ in seen} == set(ExecType)
+    of_gateways = {
+        "PRICE_MALFORMED",
+        "PRICE_OVERFLOW",
+        "QUANTITY_MALFORMED",
+        "QUANTITY_TOO_PRECISE",
+        "QUANTITY_OFF_LOT",
+    }
+    of_definitions = {"DUPLICATE_INSTRUMENT", "INVALID_INSTRUMENT", "ORDERS_ARE_OPEN", "UNITS_DO_NOT_FIT"}
+    of_millions = {"TOO_MANY_ACCOUNTS", "TOO_MANY_INSTRUMENTS", "TOO_MANY_GRANTS"}
+    missing = set(Reason) - {reason for _, reason in seen}
+    assert {reason.name for reason in missing} <= of_gateways | of_definitions | of_millions
+
+
+@needs_kernel
+@pytest.mark.long(every=4)
+@pytest.mark.parametrize("part", range(4))
+def test_after_a_damaged_snapshot(part):
+    accepted = 0
+    for seed in range(240 * part, 240 * (part + 1)):
+        snapshot = damaged_snapshot(seed)
+        told = outcome(MatchingEngine, snapshot)
+        assert told == outcome(ReferenceEngine, snapshot), f"seed {seed}"
+        accepted += told is not None
+    assert 20 < accepted < 220
+
+
+def _collecting(build, last_price, *rules):
+    engine = listed(build())
+    if last_price:
+        engine.execute(batch(new(1, BUY, 1, last_price), new(2, SELL, 1, last_price)), 0)
+    engine.execute(rules_batch(*rules, (Rule.PHASE, Phase.PRE_OPEN)), 0)
+    return engine
+
+
+@needs_kernel
+@pytest.mark.long(every=4)
+@pytest.mark.parametrize(("last_price", "step"), [*product((15, 0, 11, 30), (0, 2))])
+def test_in_every_auction_of_a_small_book(last_price, step):
+    """Random quantities seldom leave an equal surplus on both sides, and only then does the last price count."""
+    engines = [_collecting(build, last_price, (Rule.PRICE_STEP, step, 0)) for build in BUILDS.values()]
+    places, there = list(product((BUY, SELL), (10, 18, 19, 20, 26))), set()
+    # As in a Gray code, each book differs from the one before by one order.
+    for number in range(1, 2 ** len(places)):
+        name = (number & -number).bit_length()
+        side, price = places[name - 1]
+        there ^= {name}
+        for engine in engines:
+            engine.execute(batch(new(name, side, 1, price) if name in there else cancel(name)), 0)
+        assert engines[0].auction_result(1) == engines[1].auction_result(1), engines[0].depth(1, 9)
+
+
+@every_build
+def test_an_auction_leaves_no_better_bid_unfilled_for_the_last_price(build):
+    engine = _collecting(build, 195)
+    orders = ((BUY, 210), (BUY, 199), (SELL, 190), (SELL, 200))
+    engine.execute(batch(*(new(price, side, 100, price) for side, price in orders)), 0)
+    fills = reports(engine.execute(rules_batch((Rule.PHASE, Phase.CONTINUOUS)), 0))
+    assert [(fill.cl_ord_id, fill.last_qty, fill.last_px) for fill in fills] == [(210, 100, 199), (190, 100, 199)]

@@ -1,0 +1,28 @@
+"""At released levels, both implementations tell what the release 7f92ef4c has told, byte for byte."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from implementations import ReferenceEngine, needs_kernel
+from released_histories import HISTORIES, digest
+
+from matchengine.exchange.levels import KERNEL_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
+
+LINES = [line.split() for line in Path(__file__).with_name("released_histories.txt").read_text().splitlines()]
+DIGESTS = {tuple(map(int, history)): released for *history, released in LINES}
+
+
+@pytest.mark.long(every=8)
+@pytest.mark.parametrize("history", HISTORIES, ids=str)
+def test_the_reference_book_tells_what_was_released(history):
+    assert digest(ReferenceEngine, *history) == DIGESTS[history]
+
+
+@needs_kernel
+@pytest.mark.long(every=2)
+@pytest.mark.parametrize("history", [each for each in HISTORIES if each[1] >= KERNEL_LEVEL], ids=str)
+def test_the_kernel_tells_what_was_released(history):
+    assert digest(MatchingEngine, *history) == DIGESTS[history]
