@@ -24,6 +24,9 @@ cdef struct Index:
     Link* links
     uint32_t capacity, buckets, mask
 
+cdef extern from *:
+    void prefetch "__builtin_prefetch" (const void*)
+
 cdef enum:
     MAX_ROWS = 1 << 30
     # With four buckets for a row, most searches end at an empty one, as the processor predicts.  In large tables the
@@ -126,6 +129,11 @@ cdef inline void close_index(Index* index) noexcept:
 cdef inline uint32_t first_with(const Index* index, uint32_t code) noexcept:
     """The first slot with a hash code, or 0; the caller compares the rows."""
     return _skip_to(index, _head(index, code)[0], code)
+
+
+cdef inline void expect_search(const Index* index, uint32_t code) noexcept:
+    """Let the processor fetch a bucket while it does something else."""
+    prefetch(_head(index, code))
 
 
 cdef inline uint32_t next_with(const Index* index, uint32_t slot) noexcept:

@@ -6,7 +6,7 @@ from libc.string cimport memcpy
 from matchengine.exchange.kernel cimport blake2b, names
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.pool cimport (
-    add_to_index, first_with, free_row, grow_index, next_with, remove_from_index, reserve_rows, take_row,
+    add_to_index, expect_search, first_with, free_row, grow_index, next_with, remove_from_index, reserve_rows, take_row,
 )
 from matchengine.exchange.kernel.records cimport TextHeader
 from matchengine.exchange.kernel.state cimport *
@@ -38,24 +38,21 @@ cdef inline int add(State* state, const char* records, uint32_t count) except -1
     reserve_rows(&state.pools.texts, count)
     grow_index(&state.texts_by_name, &state.pools.texts)
     cdef const TextHeader* header
-    cdef uint64_t number
-    cdef uint32_t slot
+    cdef uint32_t slot = 0, before
     cdef Text* text
     for _ in range(count):
-        header = <const TextHeader*> records
-        records += sizeof(TextHeader)
-        number = blake2b.digest(records, header.size) | 1ULL << 63
-        slot = _find(state, header.account, number)
-        if slot:
-            _unlink(state, slot)
-        else:
-            slot = take_row(&state.pools.texts)
-            add_to_index(&state.texts_by_name, slot, names.code_of(state, header.account, number))
+        header, before, slot = <const TextHeader*> records, slot, take_row(&state.pools.texts)
+        records += sizeof(TextHeader) + header.size
         text = text_at(state, slot)
-        text.account, text.number, text.size = header.account, number, header.size
-        memcpy(text.characters, records, header.size)
-        _append(state, slot)
-        records += header.size
+        memcpy(text.characters, header + 1, header.size)
+        text.account, text.size = header.account, header.size
+        text.number = blake2b.digest(<const char*> (header + 1), header.size) | 1ULL << 63
+        # Its bucket is seldom in the processor's cache, and comes while the next text is hashed.
+        expect_search(&state.texts_by_name, names.code_of(state, text.account, text.number))
+        if before:
+            _enter(state, before)
+    if slot:
+        _enter(state, slot)
     return 0
 
 
@@ -65,12 +62,26 @@ cdef inline void forget(State* state, int64_t added) noexcept:
     # Twice as many as have come, so that this ends soon, and gets on even if most are open.
     for _ in range(min(<int64_t> state.pools.texts.count - REMEMBERED, 2 * added)):
         slot = state.oldest_text
-        _unlink(state, slot)
         if names.find_order(state, text_at(state, slot).account, text_at(state, slot).number):
+            _unlink(state, slot)
             _append(state, slot)
         else:
-            remove_from_index(&state.texts_by_name, slot)
-            free_row(&state.pools.texts, slot)
+            _remove(state, slot)
+
+
+cdef inline void _enter(State* state, uint32_t slot) noexcept:
+    cdef const Text* text = text_at(state, slot)
+    cdef uint32_t same = _find(state, text.account, text.number)
+    if same:
+        _remove(state, same)
+    add_to_index(&state.texts_by_name, slot, names.code_of(state, text.account, text.number))
+    _append(state, slot)
+
+
+cdef inline void _remove(State* state, uint32_t slot) noexcept:
+    _unlink(state, slot)
+    remove_from_index(&state.texts_by_name, slot)
+    free_row(&state.pools.texts, slot)
 
 
 cdef inline uint32_t _find(const State* state, uint32_t account, uint64_t number) noexcept:
