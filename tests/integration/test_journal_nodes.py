@@ -75,7 +75,12 @@ def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, requ
             await cluster.replace(cluster.nodes[0], new)
             for node in cluster.nodes:
                 assert await trades_at(cluster, node) == ([1, 2, 3, 4, 5, 6], 0), node.last_words()
-            assert "the journal is complete" in new.log.read_text()
+
+            async def has_told():
+                return "the journal is complete" in new.log.read_text()
+
+            # It tells that when it has asked all members, and the first of them has had everything.
+            await cluster.until("the new node tells of its repair", has_told)
         finally:
             await cluster.stop()
 

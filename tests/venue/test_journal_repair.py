@@ -172,8 +172,11 @@ def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(play, engine, m
         assert venue.nodes["a"].cluster_id in (venue.directory / "b/journal/owner.json").read_text()
         await venue.snapshot("b")
         await venue.nodes["b"].stop()
-        await venue.trade()
-        await venue.snapshot()
+        lacking = (await venue.nodes["a"].status()).last_index + 1
+        # A leader keeps the entries for a follower until that has been silent for an election timeout, which may widen.
+        while 0 < (await venue.nodes["a"].status()).first_index <= lacking:
+            await venue.trade()
+            await venue.snapshot()
         await venue.start("b")
         await venue.has_everything("b")
         assert await venue.batches("b") == await venue.batches("a")
