@@ -35,7 +35,8 @@ class Gateway:
 
     def __init__(self, *answer):
         self.steps, self.deadlines, self.orders, self._answer = [], [], self, answer
-        self.reader_of = lambda _call: self
+        self.leader, self.asked_first = "b:1", []
+        self.reader_of = lambda _call, first="": self.asked_first.append(first) or self
 
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
@@ -82,6 +83,12 @@ def test_a_new_order_needs_the_journal_only_for_the_commission_of_its_fills():
     own, others = (report("F", "6", "4", last_px="4.50", last_qty="4", trade_id=1, order_id=each) for each in (3, 2))
     found = use(place, Gateway(report("0", "10", "0"), own, others), **ORDER)
     assert (found["origQty"], found["cummulativeQuoteQty"], "fills" in found) == ("10", "18.00", False)
+
+
+def test_the_leader_is_asked_for_what_a_command_has_just_done():
+    gateway = Gateway(report("4", "0", "4"))
+    use(cancel_all, gateway)
+    assert gateway.asked_first == ["b:1"]
 
 
 def test_a_replacement_has_one_time_limit_for_both_commands_and_no_read_between_them():

@@ -1,5 +1,6 @@
 """Which node's answer to a query counts, and what a gap makes of it."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
@@ -9,6 +10,7 @@ from matchengine import GapError, RefusedError
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import CandlePage, JournalStatus, ReportPage
+from matchengine.venue.client import reader as asynchronous
 from matchengine.venue.client.journal_queries import no_longer_kept
 
 DAY_NS = 86_400 * 10**9
@@ -26,6 +28,16 @@ def test_the_node_that_has_all_answers_whichever_is_asked_first():
     nodes = (None, Node({b"": page(3, complete_since=T)}), Node({b"": page(1, 2, 3)}))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
         assert [sequences(reader.past_reports(since=5)) for _ in nodes] == [[1, 2, 3]] * 3
+
+
+def test_a_reader_of_an_account_may_name_the_node_that_is_asked_first():
+    async def ask(addresses):
+        async with asynchronous.ExchangeReader(addresses) as reader:
+            readers = [reader.for_account(7, first=address) for address in (*addresses[::-1], "elsewhere:1")]
+            return [sequences(await each.past_reports()) for each in readers]
+
+    with serving(Node({b"": page(1)}), Node({b"": page(2)}), None) as addresses:
+        assert asyncio.run(ask(addresses)) == [[1], [2], [1], [2]]
 
 
 def test_a_query_without_a_beginning_has_what_is_kept_by_the_node_that_keeps_most():

@@ -82,9 +82,9 @@ class WebGateway:
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
         return AccountFeed(self._accounts_reader.for_account(*owner), self.settings.quote)
 
-    def reader_of(self, call: Call) -> ExchangeReader:
-        """The reader of a signed call's account."""
-        return self._accounts_reader.for_account(call.account, call.trader)
+    def reader_of(self, call: Call, first: str = "") -> ExchangeReader:
+        """The reader of a signed call's account; for ``first``, see :meth:`ExchangeReader.for_account`."""
+        return self._accounts_reader.for_account(call.account, call.trader, first=first)
 
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""

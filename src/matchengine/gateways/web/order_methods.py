@@ -82,7 +82,7 @@ async def _in_full(
     Those that it does not tell in time have no ``sequence`` and no state of their order: the command has taken effect,
     and its caller must hear of that.
     """
-    reader, time, first = gateway.reader_of(call), answer.exchange_time, reports[0]
+    reader, time, first = gateway.reader_of(call, gateway.orders.leader), answer.exchange_time, reports[0]
     order_id = first.order_id if first.order_id == reports[-1].order_id else 0
     query = partial(reader.past_reports, symbol=first.symbol, order_id=order_id, since=time, until=time + 1)
     found: dict[object, pb.Report] = {}

@@ -48,6 +48,11 @@ class OrderSession:
         self._client: ExchangeClient | None = None
         self._opening = asyncio.Lock()
 
+    @property
+    def leader(self) -> str:
+        """The address of the leader that was found last, or ``""``."""
+        return "" if self._client is None else self._client.session.leader
+
     async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
         """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
 

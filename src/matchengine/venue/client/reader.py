@@ -75,17 +75,25 @@ class ExchangeReader:
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
         self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
-        self._journal = JournalQueries(self._reads)
+
+    @property
+    def _journal(self) -> JournalQueries:
+        return JournalQueries(self._reads)
 
     @property
     def cluster(self) -> ClusterIdentity:
         """The cluster to which this client keeps.  Store its ``id`` with a position in a feed or in the journal."""
         return self._channels.cluster
 
-    def for_account(self, account: int, trader: str = "") -> Self:
-        """A reader of another account on the same connections.  It ends with this one, and is not to be closed."""
+    def for_account(self, account: int, trader: str = "", *, first: str = "") -> Self:
+        """A reader of another account on the same connections.  It ends with this one, and is not to be closed.
+
+        Its reads begin their turn with the node at the address ``first``.  The leader is the quickest to tell what a
+        command has just done: the other nodes learn up to 10 ms later that it is committed.
+        """
         reader = copy.copy(self)
         reader.account, reader.trader = account, trader
+        reader._reads = self._reads.beginning_at(first)  # noqa: SLF001 - of this class
         return reader
 
     async def close(self) -> None:

@@ -48,6 +48,14 @@ class ReadsInTurn:
         self._timeout_s = timeout_s
         self._turn = 0
 
+    def beginning_at(self, address: str) -> ReadsInTurn:
+        """Reads whose first one asks the node at ``address`` before the others; these if it is none of the nodes."""
+        if address not in self._addresses:
+            return self
+        reads = ReadsInTurn(self._addresses, self._channels, self._timeout_s)
+        reads._turn = self._addresses.index(address) - 1
+        return reads
+
     async def read(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any] = MarketDataStub) -> T:
         """The answer of the first node that gives one."""
         return await self._ask(self._next_nodes(), call, stub)
