@@ -10,6 +10,7 @@ PYTHON ?= $(shell command -v python3.11 || command -v python3)
 PREFIX ?= $(HOME)/.local
 TESTS ?= --brief
 PARTS ?=
+BESIDE ?=
 # All other versions in PATH that can compile the kernel. A version manager also has commands for those that it does not run.
 PYTHONS ?= $(shell for python in $$(compgen -c python3. | grep -xE 'python3\.(1[1-9]|[2-9][0-9])' | sort -u); do \
 	[[ $$python != "python$$($(BIN)/python -c 'import sysconfig; print(sysconfig.get_python_version())')" ]] \
@@ -44,7 +45,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx web-clients notebook-packages notebook screenshot bench wheel lowest install clean
+.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -180,6 +181,15 @@ nginx: ## Unpack Debian's nginx into build/nginx, with which the tests try ops/n
 	cd build/nginx && apt-get download -qq -o APT::Sandbox::User=root nginx libnginx-mod-stream
 	cd build/nginx && for package in *.deb; do dpkg -x $$package . && rm $$package || exit 1; done
 
+etcd: ## Unpack Debian's etcd into build/etcd and build a client, for make bench; needs Go
+	rm -rf build/etcd && mkdir -p build/etcd
+	cd build/etcd && apt-get download -qq -o APT::Sandbox::User=root etcd-server && dpkg -x etcd-server_*.deb . && rm etcd-server_*.deb
+	cd $(ENGINE_MODULE) && go build -o $(CURDIR)/build/etcd/writers $(CURDIR)/benchmarks/writers.go
+
+exchange-core: ## Copy exchange-core into build/exchange-core, for make bench; needs Maven and a JDK
+	mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
+		-DoutputDirectory=$(CURDIR)/build/exchange-core
+
 web-clients: $(STAMP) ## Install the packages with which the tests use the web gateway as its users do
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group web-clients
 
@@ -192,8 +202,8 @@ notebook: $(COMPILED) notebook-packages ## Run docs/notebook.ipynb again, and ke
 screenshot: $(COMPILED) web-clients ## Take the picture of the page in the README; needs Chromium
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
-bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance.md, in about seven minutes; PARTS="batches fix" prints some
-	$(BIN)/python -m benchmarks $(PARTS)
+bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance.md, in about seven minutes; PARTS="batches fix" prints some; BESIDE=COMMIT compares
+	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS
 # compiles it for itself, which takes minutes.
