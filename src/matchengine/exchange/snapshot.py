@@ -53,13 +53,14 @@ from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
+from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, Position
-from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Limit, Phase, Rule
+from matchengine.exchange.types import MAX_RANGES, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
@@ -94,30 +95,10 @@ ORDER: Final = Struct("<QQIqqq")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
+#: No exchange counts or trades this much.  Beyond it, the kernel's integers could overflow with the next commands.
+_MAX_COUNT: Final = 2**62 - 1
+_MAX_SUM: Final = 2**190 - 1
 _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
-#: The greatest value of each rule.  A tick table is a part of its own.
-_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys(Rule, MAX_INT64),
-    **{rule: A_DAY for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT},
-    **dict.fromkeys((Rule.POSITIONS, Rule.PRO_RATA, Rule.REPRICE_POST_ONLY), 1),
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.ANONYMOUS, Rule.CANCEL_BEYOND_BAND), 1),
-    **dict.fromkeys((Rule.MAKER_FEE, Rule.TAKER_FEE), 1_000_000),
-    Rule.PRICE_DIGITS: len(str(MAX_INT64)),
-    Rule.PRICE_STEP: 0,
-}
-#: The first level of those that have come later than the others.
-_LATER_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.TOP_BID, Rule.TOP_ASK), levels.TOP_ORDERS),
-    Rule.ANONYMOUS: levels.ANONYMOUS_INSTRUMENTS,
-    Rule.CANCEL_BEYOND_BAND: levels.CANCELLING_BANDS,
-    **dict.fromkeys((Rule.STATIC_BAND, Rule.REFERENCE_PRICE), levels.STATIC_BANDS),
-}
-#: The greatest value of each limit that holds for all instruments.
-_LIMITS: Final[dict[int, int]] = {
-    **{limit: MAX_INT64 for limit in Limit if limit < Limit.MAX_ORDER_QUANTITY},
-    Limit.BLOCKED: 1,
-    Limit.GROUP: 2**32 - 1,
-}
 
 
 def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
@@ -156,8 +137,7 @@ class ExchangeSnapshotReader:
         self.gateway_sessions = read_sessions(self._reader.take, self.level) if has_sessions else GatewaySessions()
         counters: tuple[int, int, int] = self._unpack(_COUNTERS)
         self.last_order_id, self.last_trade_id, self._instruments = counters
-        # The kernel counts in signed 64-bit integers.
-        if max(self.last_order_id, self.last_trade_id) > MAX_INT64:
+        if max(self.last_order_id, self.last_trade_id) > _MAX_COUNT:
             raise ValueError(
                 f"snapshot: order id {self.last_order_id} or trade id {self.last_trade_id} leaves no next one"
             )
@@ -206,7 +186,7 @@ class ExchangeSnapshotReader:
         """(sequence, last price) of each instrument; both are 0 at level 0."""
         for _ in range(self._instruments):
             sequence, last_price = self._unpack(_BOOK) if self.level >= levels.SEQUENCES else (0, 0)
-            if min(sequence, last_price) < 0:
+            if not 0 <= sequence <= _MAX_COUNT or last_price < 0:
                 raise ValueError(f"snapshot: an instrument has the sequence {sequence} and the last price {last_price}")
             yield sequence, last_price
 
@@ -215,7 +195,7 @@ class ExchangeSnapshotReader:
         # An account may have limits before its first report.
         least = 0 if self.level >= levels.RULES_AND_LIMITS else 1
         for account, sequence in self._records(ACCOUNT, levels.SEQUENCES):
-            if sequence < least or account in self._accounts:
+            if not least <= sequence <= _MAX_COUNT or account in self._accounts:
                 raise ValueError(f"snapshot: account {account} appears twice, or has the sequence {sequence}")
             self._accounts.add(account)
             yield account, sequence
@@ -232,9 +212,8 @@ class ExchangeSnapshotReader:
             yield instrument, rule, value
 
     def _can_be_rule(self, rule: int, value: int) -> bool:
-        if rule == Rule.PHASE:
-            return value in list(Phase) and (value != Phase.DELISTED or self.level >= levels.RELISTING)
-        return 0 <= value <= _RULES.get(rule, 0) and self.level >= _LATER_RULES.get(rule, 0)
+        # A tick table is a part of its own.
+        return rule != Rule.PRICE_STEP and is_rule_value(rule, value, self.level)
 
     def timers(self) -> Iterator[tuple[int, int]]:
         """(account, time) of all timers, the first one first."""
@@ -251,7 +230,8 @@ class ExchangeSnapshotReader:
         seen = set()
         for account, limit, value in self._records(LIMIT, levels.RULES_AND_LIMITS):
             key = account << 32 | limit
-            if account not in self._accounts or not 0 < value <= _LIMITS.get(limit, 0) or key in seen:
+            highest = _MAX_COUNT if limit == Limit.RATE else HIGHEST_LIMITS.get(limit, 0)
+            if account not in self._accounts or not 0 < value <= highest or key in seen:
                 raise ValueError(f"snapshot: account {account} cannot have the limit {limit} with {value}")
             seen.add(key)
             if limit == Limit.ORDERS:
@@ -267,12 +247,8 @@ class ExchangeSnapshotReader:
         for account, instrument, *fields in self._records(_WHOLE_POSITION, levels.RULES_AND_LIMITS):
             limits, sums = fields[:-_SUMS], [int.from_bytes(each, "little") for each in fields[-_SUMS:]]
             key = account << 32 | instrument
-            if (
-                account not in self._accounts
-                or not 0 < instrument <= self._instruments
-                or min(limits) < 0
-                or key in seen
-            ):
+            is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
+            if not is_new or min(limits) < 0 or max(sums) > _MAX_SUM:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
             yield account, instrument, Position(*sums, *limits)
@@ -302,7 +278,7 @@ class ExchangeSnapshotReader:
     def turn(self) -> int:
         """How many turns hidden orders have had."""
         last_turn: int = self._unpack(_TURN)[0] if self.level >= levels.HIDDEN_ORDERS else 0
-        if last_turn < 0:
+        if not 0 <= last_turn <= _MAX_COUNT:
             raise ValueError(f"snapshot: hidden orders cannot have had {last_turn} turns")
         return last_turn
 
