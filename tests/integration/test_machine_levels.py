@@ -15,6 +15,7 @@ from matchengine.exchange.layout import ANSWER_HEADER, REPORT
 from matchengine.exchange.types import Reason
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.sessions import decode_answer, raise_levels_envelope
+from matchengine.replication.sessions.snapshot import _FRAME
 
 pytestmark = pytest.mark.integration
 
@@ -40,6 +41,17 @@ class OrderWriter(Writer1):
 
     def _entry(self):
         return super()._entry() if self.entries else raise_levels_envelope(Levels(1, self.level))
+
+
+def _unframed(snapshot):
+    """The sessions, and the exchange without the frames of its chunks, whose bounds mean nothing."""
+    at = snapshot.index(b"MEXCHNGE") - _FRAME.size
+    parts = [snapshot[:at]]
+    while at < len(snapshot):
+        _, size = _FRAME.unpack_from(snapshot, at)
+        at += _FRAME.size + size
+        parts.append(snapshot[at - size : at])
+    return b"".join(parts)
 
 
 def _reasons(answers):
@@ -68,7 +80,7 @@ def test_every_order_has_the_answer_of_the_older_version(request, level, present
     head, tail = entries[:1_500], entries[1_500:]
     ours, theirs = play(Request(limits, b"", head)), old(program, Request(limits, b"", head))
     assert_equal(head, ours, theirs)
-    assert ours.snapshot == theirs.snapshot
+    assert _unframed(ours.snapshot) == _unframed(theirs.snapshot)
     ours_behind = play(Request(limits, theirs.snapshot, tail))
     assert_equal(tail, ours_behind, old(program, Request(limits, ours.snapshot, tail)))
     seen = set(_reasons(ours.answers + ours_behind.answers))
