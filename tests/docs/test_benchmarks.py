@@ -9,9 +9,9 @@ from benchmarks import __main__ as bench
 from benchmarks import flow, pages, releases
 from tests.docs.page_blocks import ROOT
 
-from matchengine.exchange.base_engine import NEWEST_LEVEL
 from matchengine.exchange.codec import CommandType, unpack_batch
 from matchengine.exchange.layout import MAX_BATCH_BYTES
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
