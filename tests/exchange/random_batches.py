@@ -90,7 +90,8 @@ class Market:
         #: How far prices reach into the other side, as a part of all prices.
         self.overlap = 0.5
         self.self_trades, self.lasting = (0, 0, 0, 0, 1, 2, 3, 4), (GTC, GTC, GTC, DAY, GTD)
-        self.odd_share, self.setting_share = 0.08, 0.2
+        #: Of the commands that have odd fields, the batches that operators send, and the texts that are left out.
+        self.odd_share, self.setting_share, self.untold_share = 0.08, 0.2, 0
         self.rules, self.limits = RULE_FAMILIES, LIMITS
         self.texts, self.is_collecting = {}, chance.random() < 0.6
         #: (account, name, instrument, side, price, quantity) of orders that may be open.
@@ -115,6 +116,7 @@ class Market:
         self.self_trades = pick(((0,), (0,), self.self_trades, (0, chance.randint(1, 4)), (1, 2, 3, 4)))
         self.lasting = pick(((GTC,), self.lasting, (GTC, GTD)))
         self.odd_share, self.setting_share = pick((0, 0, 0.02, 0.2)), pick((0.05, 0.2, 0.4))
+        self.untold_share = pick((0, 0.3))
         makers, rules, limits = pick(self._themes())
         self.rules = [*rules, *chance.sample(RULE_FAMILIES, pick((0, 1, 2, 5)) or int(not rules))]
         self.limits = [*limits, *chance.sample(LIMITS, pick((0, 0, 1, 3)))]
@@ -168,8 +170,8 @@ class Market:
         records = b"".join(self.command() for _ in range(self.chance.randint(1, self.most)))
         if not self.texts:
             return batch(records)
-        named = [(each[5], each[7]) for each in COMMAND.iter_unpack(records) if each[7] in self.texts]
-        texts = [(account, self.texts[name]) for account, name in named if self.chance.random() < 0.9]
+        named = [(each[5], name) for each in COMMAND.iter_unpack(records) for name in each[7:9] if name in self.texts]
+        texts = [(account, self.texts[name]) for account, name in named if self.chance.random() >= self.untold_share]
         if self._is_odd():
             texts.append((1, self.pick(("12", "x" * 37, "", "a b"))))
         return text_batch(texts, records)

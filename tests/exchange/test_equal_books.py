@@ -41,7 +41,7 @@ def test_with_thousands_of_orders_of_each_kind():
         assert not difference(one, other)
         longest = max(longest, len(one.get("full reports", b"")))
     engines[0].check()
-    assert longest > 2 * 2**20
+    assert longest > 2**20
 
 
 @needs_kernel

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -219,6 +220,31 @@ def test_an_impossible_partner_is_refused(build, partner):
     assert RULED.count(joined) == 1
     with pytest.raises(ValueError, match="snapshot: "):
         _restore(build, RULED.replace(joined, bytes(28) + partner.to_bytes(8, "little")))
+
+
+def _traded():
+    engine = listed(MatchingEngine())
+    engine.execute(rules_batch((Rule.POSITIONS, 1)), 0)
+    engine.execute(batch(new(1, SELL, 77, 100, account=8), new(2, BUY, 77, 100, account=9)), 0)
+    return b"".join(engine.snapshot())
+
+
+@pytest.mark.parametrize(
+    ("old", "damaged"),
+    [
+        (_COUNTERS.pack(2, 1, 1), _COUNTERS.pack(2**63 - 1, 1, 1)),
+        (_COUNTERS.pack(2, 1, 1), _COUNTERS.pack(2, 2**63 - 1, 1)),
+        (struct.pack("<qq", 4, 100), struct.pack("<qq", 2**63 - 1, 100)),
+        (ACCOUNT.pack(8, 2), ACCOUNT.pack(8, 2**63 - 1)),
+        ((77).to_bytes(24, "little"), (2**191).to_bytes(24, "little")),
+    ],
+    ids=["order id", "trade id", "sequence of a book", "sequence of an account", "position"],
+)
+@every_build
+def test_a_number_that_the_next_order_would_overflow_is_refused(build, old, damaged):
+    assert old in _traded()
+    with pytest.raises(ValueError, match="snapshot: "):
+        _restore(build, _traded().replace(old, damaged))
 
 
 def test_replicas_agree_on_the_day_from_level_2_on():

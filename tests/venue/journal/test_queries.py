@@ -12,7 +12,7 @@ from matchengine.errors import InputError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
 from matchengine.exchange.full_reports import Liquidity, unpack_full_report, unpack_full_reports
 from matchengine.exchange.layout import TRADE
-from matchengine.exchange.types import ExecType, Side
+from matchengine.exchange.types import ExecType, Reason, Side
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -125,7 +125,7 @@ def named(reports, query):
     found = [report for report in reports if report.sequence and query.account in (None, report.account)]
     order_id = query.order_id
     if query.cl_ord_id:
-        order_id = next((each.order_id for each in reversed(found) if each.cl_ord_id == query.cl_ord_id), -1)
+        order_id = next((each.order_id for each in reversed(found) if each.cl_ord_id == query.cl_ord_id), 0) or -1
     return [
         report
         for report in found
@@ -190,7 +190,9 @@ def test_last_reports_and_parties_are_those_of_a_search(seed):
     def check(page, expected):
         rows = [unpack_full_report(row) for row in page.rows]
         assert rows == expected(case.kept_reports)
-        assert page.complete_since or rows == expected(case.all_reports)
+        # The order that had the name of a rejected one may have got another, and only what is lost links the two.
+        is_duplicate = any(row.reason == Reason.DUPLICATE_CL_ORD_ID for row in rows)
+        assert page.complete_since or is_duplicate or rows == expected(case.all_reports)
 
     for some in case.chance.sample(case.all_reports, 40):
 
@@ -201,7 +203,7 @@ def test_last_reports_and_parties_are_those_of_a_search(seed):
             seen = [each for each in reports if (each.account, each.cl_ord_id) == (some.account, some.cl_ord_id)]
             order = [each for each in seen if each.sequence][-1:]
             candidates = [each for each in seen if each.exec_type == ExecType.REJECTED]
-            candidates += last(reports, order[0].order_id) if order else ()
+            candidates += last(reports, order[0].order_id) if order and order[0].order_id else ()
             return [each for each in reports if any(each is other for other in candidates)][-1:]
 
         if some.order_id:
