@@ -76,7 +76,7 @@ kernel: $(COMPILED) ## Compile the matching kernel and the other Cython modules 
 
 # Every target that runs code has to compile first. New packages alone are no reason to do it again.
 $(COMPILED): setup.py $(CYTHON) | $(STAMP)
-	@echo "make: compiling the matching kernel ..."
+	@echo "make: compiling the matching kernel, which takes about a minute ..."
 	@find src -name '*.so' -delete
 	@$(BIN)/python setup.py --quiet build_ext --inplace
 	@touch $@
@@ -207,7 +207,7 @@ lowest: $(COMPILED) ## Run tests with the lowest versions of packages that pypro
 	$(BIN)/python tests/house/try_lowest.py
 
 install: ## Install the commands into PREFIX (default ~/.local)
-	@echo "make: installing into $(PREFIX) and compiling the matching kernel ..."
+	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes about a minute ..."
 	$(PYTHON) -m venv $(PREFIX)/share/matchengine
 	$(PREFIX)/share/matchengine/bin/python -m pip install --quiet --disable-pip-version-check \
 		-c constraints.txt --upgrade pip
