@@ -24,11 +24,16 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     Background jobs of a shell script need this: they are started with SIGINT ignored.
     """
     _show_waiting()
-    with asyncio.Runner(loop_factory=_loop_factory()) as runner:
-        try:
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
+    try:
+        with asyncio.Runner(loop_factory=_loop_factory()) as runner:
             return runner.run(_until_sigterm(main))
-        except asyncio.CancelledError:
-            raise KeyboardInterrupt from None
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
+    finally:
+        # A closed uvloop keeps its handlers, which then swallow their signals.
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
 
 
 class _FirstLine(logging.Handler):
