@@ -14,7 +14,15 @@ import msgspec
 if TYPE_CHECKING:
     from matchengine.exchange.grants import AccountRange
     from matchengine.exchange.instruments import Ratios
-    from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position
+    from matchengine.exchange.queries import (
+        AuctionResult,
+        Balance,
+        DaySummary,
+        InstrumentAssets,
+        Level,
+        OpenOrder,
+        Position,
+    )
     from matchengine.exchange.snapshot import ExchangeSnapshotReader
 
 
@@ -47,7 +55,7 @@ class FrozenBooks(Protocol):
         """The records of that part, without their count."""
 
     def accounts(self) -> Iterator[bytes]:
-        """From ``sequences`` to ``client ids``."""
+        """From ``sequences`` to ``balances``."""
 
     def orders(self) -> Iterator[bytes]:
         """From ``steps`` to the trailing stops."""
@@ -103,10 +111,45 @@ class Books(Protocol):
         """Add a book that takes over all numbers of one without orders in its own units, and delist that one.
 
         It yields after each piece of long work, and returns False, without a change, if that is not possible exactly.
+        The new book has no assets.
         """
 
     def raise_level(self, level: int, time: int) -> None:
         """Put a higher feature level in force."""
+
+    def turn_back(self, time: int, by: int) -> Iterator[None]:
+        """Exchange time has fallen by ``by`` to ``time``: move timers and the ends of auctions, and plan anew.
+
+        Endings of orders stay.  It yields after each piece of long work.
+        """
+
+    # --- balances; the engine has checked every change ---------------------------------------
+
+    def set_assets(self, instrument: int, assets: InstrumentAssets) -> None:
+        """Settle the trades of an instrument in these assets, and list the fee account."""
+
+    def assets(self, instrument: int) -> InstrumentAssets | None:
+        """Those of an instrument, or None."""
+
+    def balance(self, account: int, asset: int) -> Balance:
+        """What an account has of an asset; zeros if either is not known."""
+
+    def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
+        """(account, asset, free, locked, reserved), in any order; rows of zeros may be among them."""
+
+    def post(self, account: int, asset: int, free_change: int, reserved_change: int) -> None:
+        """Change the balance of a listed account; what is reserved for withdrawals is a part of what is locked."""
+
+    def next_sequence(self, account: int) -> int:
+        """List an account, and count a report to it that the engine writes; the number of that report."""
+
+    def has_room_for(self, account: int) -> bool:
+        """Whether an order of the account would not be rejected with TOO_MANY_ACCOUNTS."""
+
+    def unbook(
+        self, account: int, instrument: int, side: int, lots: int, notional: int, fee: int, quote_fee: int
+    ) -> None:
+        """Take a busted fill out of a position, if that exists and has at least these lots, notional and fee."""
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -126,7 +169,7 @@ class Books(Protocol):
         """The same for the rest of the snapshot, which comes behind the grants."""
 
     def check(self) -> None:
-        """Raise AssertionError if the data structures contradict each other.  For tests."""
+        """Raise AssertionError if the data structures contradict each other, or locked is not holds and reserved."""
 
     # --- queries -----------------------------------------------------------------------------
 

@@ -30,9 +30,11 @@ from matchengine.exchange.layout import (
     MAX_COMMANDS,
     REPORT,
     TERMS,
+    TERMS_FLAGS_AT,
     VERSION,
 )
 from matchengine.exchange.types import (
+    AttributeFlag,
     CommandType,
     ExecType,
     OrderFlag,
@@ -49,6 +51,7 @@ from matchengine.exchange.types import (
 __all__ = [
     "MAX_COMMANDS",
     "AnswerHeader",
+    "AttributeFlag",
     "Attributes",
     "CommandRecord",
     "CommandType",
@@ -66,6 +69,7 @@ __all__ = [
     "answer_header",
     "pack_answer",
     "pack_batch",
+    "shortfall",
     "unpack_answer",
     "unpack_batch",
     "unpack_reports",
@@ -78,6 +82,11 @@ COMMAND_BYTES: Final = COMMAND.size
 REPORT_BYTES: Final = REPORT.size
 
 _KINDS_WITH_COMMANDS: Final = (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
+_ATTRIBUTES: Final = struct.Struct(TERMS.format.replace("x", "B"))
+#: The greatest amount in a rejection for funds; it stands for all greater ones.
+MAX_SHORTFALL: Final = 2**96 - 1
+#: The bytes of ``trade_id``, ``last_px`` and ``last_qty``.
+_TRADE_FIELDS: Final = struct.Struct("<Qqq")
 #: The values of fields, by their codes in :mod:`struct`; ``n`` is half a byte.
 _RANGES: Final = {
     "n": range(16),
@@ -106,6 +115,7 @@ class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
 
     With a ``trail``, ``stop_price`` is the distance from the last trade.  ``oco_leg`` is the ``cl_ord_id`` of an open
     order; one of the two cancels the other.  With a CANCEL_ALL, ``expire_time`` is how long it waits, in nanoseconds.
+    ``flags`` has bits of :class:`AttributeFlag`.
     """
 
     trail: int = 0
@@ -116,13 +126,21 @@ class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
     min_quantity: int = 0
     expire_time: int = 0
     oco_leg: int = 0
+    flags: int = 0
 
     def pack(self) -> bytes:
         """The record that precedes the command."""
         try:
-            return TERMS.pack(CommandType.TERMS, *msgspec.structs.astuple(self))
+            trail, peg, *numbers, flags = msgspec.structs.astuple(self)
+            return _ATTRIBUTES.pack(CommandType.TERMS, trail, peg, flags, *numbers)
         except struct.error:
-            raise _misfit(self, "BBiqqqqQ") from None
+            raise _misfit(self, "BBiqqqqQB") from None
+
+
+def unpack_attributes(records: bytes | memoryview, start: int = 0) -> Attributes:
+    """The attributes whose record begins at the byte ``start``."""
+    fields = (*TERMS.unpack_from(records, start)[1:], records[start + TERMS_FLAGS_AT])
+    return Attributes(*fields)
 
 
 class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
@@ -170,7 +188,7 @@ def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
     attributes = None
     for place, (kind, side, how, *others) in enumerate(COMMAND.iter_unpack(records)):
         if kind == CommandType.TERMS:
-            attributes = Attributes(*TERMS.unpack_from(records, place * COMMAND_BYTES)[1:])
+            attributes = unpack_attributes(records, place * COMMAND_BYTES)
         else:
             yield CommandRecord(kind, side, how & 15, how >> 4, *others, attributes=attributes)  # type: ignore[misc]
             attributes = None
@@ -278,6 +296,24 @@ class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
             return REPORT.pack(*msgspec.structs.astuple(self))
         except struct.error:
             raise _misfit(self, REPORT.format[1:]) from None
+
+
+def shortfall(report: ReportRecord) -> tuple[int, int] | None:
+    """(needed, available) of a rejection with INSUFFICIENT_FUNDS, in units of the asset; None for other reports.
+
+    They are in the place of ``trade_id``, ``last_px`` and ``last_qty``, which tell of no trade there.
+    """
+    is_rejection = report.exec_type in (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
+    if not is_rejection or report.reason != Reason.INSUFFICIENT_FUNDS:
+        return None
+    both = int.from_bytes(_TRADE_FIELDS.pack(report.trade_id, report.last_px, report.last_qty), "little")
+    return both & MAX_SHORTFALL, both >> 96
+
+
+def shortfall_fields(needed: int, available: int) -> tuple[int, int, int]:
+    """``trade_id``, ``last_px`` and ``last_qty`` of a rejection with this :func:`shortfall`."""
+    both = min(needed, MAX_SHORTFALL) | min(available, MAX_SHORTFALL) << 96
+    return _TRADE_FIELDS.unpack(both.to_bytes(_TRADE_FIELDS.size, "little"))
 
 
 class AnswerHeader(msgspec.Struct, frozen=True, gc=False):

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from matchengine.exchange.codec import Attributes, ReportRecord
+from matchengine.exchange.codec import Attributes, ReportRecord, unpack_attributes
 from matchengine.exchange.layout import REPORT, TERMS
 from matchengine.exchange.types import OrderFlag
 
@@ -24,16 +24,25 @@ HEAD: Final = struct.Struct("<QQqqqHBBBBBx")
 SEQUENCE_AT, INDEX_AT, TIME_AT, ENTRY_TIME_AT, SIZE_AT = 88, 96, 104, 120, 128
 MIN_FULL_BYTES: Final = REPORT.size + HEAD.size
 #: With all parts, and two texts of the greatest length.
-MAX_FULL_BYTES: Final = 320
+MAX_FULL_BYTES: Final = 448
 
 #: The bits of ``parts``.
 HAS_NOTIONAL: Final = 1
 HAS_BOOKING: Final = 2
 HAS_ATTRIBUTES: Final = 4
 HAS_TEXTS: Final = 8
+HAS_BALANCE: Final = 32
+HAS_SETTLEMENT: Final = 64
+HAS_MOVEMENT: Final = 128
 #: Of a notional and of a fee, and of a position, which grows with every change to a smaller lot size.
 AMOUNT_BYTES: Final = 16
 POSITION_BYTES: Final = 24
+#: asset, free, locked
+BALANCE: Final = struct.Struct("<I4x16s16s")
+#: paid, received, fee, fee asset, received asset, free, locked
+SETTLEMENT: Final = struct.Struct("<16s16s16sII16s16s")
+#: amount, kind, length of the source's name, other account, number, the source's name
+MOVEMENT: Final = struct.Struct("<16sBB2xIQ16s")
 
 #: The bits of ``flags``, beside POST_ONLY: the order waits for its stop price, and its SelfTrade.
 WAITS: Final = 1
@@ -50,6 +59,10 @@ _PARTS_AT: Final = SIZE_AT + 2
 #: The fields of ``_FIXED`` that a FullReport has, which are all but those two.
 _unpack_fields: Final = struct.Struct(_FIXED.format.replace("HB", "3x")).unpack_from
 _number: Final = int.from_bytes
+#: The size of the last three parts, by their bits.
+_MONEY_BYTES: Final = [
+    sum(part.size for bit, part in enumerate((BALANCE, SETTLEMENT, MOVEMENT)) if bits >> bit & 1) for bits in range(8)
+]
 
 
 class Liquidity(IntEnum):
@@ -61,12 +74,77 @@ class Liquidity(IntEnum):
     AUCTION = 4
 
 
+class BalancePart(msgspec.Struct, frozen=True, gc=False):
+    """What the account has of an asset behind a report; for an order, of the asset that it pays with."""
+
+    asset: int
+    free: int
+    locked: int
+
+    def pack(self) -> bytes:
+        """Its bytes."""
+        return BALANCE.pack(self.asset, pack_amount(self.free), pack_amount(self.locked))
+
+
+class SettlementPart(msgspec.Struct, frozen=True, gc=False):
+    """What a fill has paid and received, both without the fee, which is below 0 for a rebate.
+
+    ``free`` and ``locked`` are the balance of the received asset behind the fill.
+    """
+
+    paid: int
+    received: int
+    fee: int
+    fee_asset: int
+    received_asset: int
+    free: int
+    locked: int
+
+    def pack(self) -> bytes:
+        """Its bytes."""
+        amounts, balance = (self.paid, self.received, self.fee), (self.free, self.locked)
+        return SETTLEMENT.pack(
+            *map(pack_amount, amounts), self.fee_asset, self.received_asset, *map(pack_amount, balance)
+        )
+
+
+class MovementPart(msgspec.Struct, frozen=True, gc=False):
+    """A change of the report's balance; ``kind`` is a :class:`~matchengine.exchange.types.MovementKind`.
+
+    ``amount`` is what the account has got, and below 0 what it has given.  For a withdrawal that is reserved or voided,
+    it is the change of what is free.  ``source`` and ``number`` name the command, if that was one of funding.
+    """
+
+    amount: int
+    kind: int
+    other_account: int = 0
+    number: int = 0
+    source: str = ""
+
+    def pack(self) -> bytes:
+        """Its bytes."""
+        source = self.source.encode()
+        return MOVEMENT.pack(pack_amount(self.amount), self.kind, len(source), self.other_account, self.number, source)
+
+
+def pack_amount(amount: int) -> bytes:
+    """The 16 bytes of an amount of an asset, in two's complement."""
+    return amount.to_bytes(AMOUNT_BYTES, "little", signed=True)
+
+
+def unpack_amount(packed: bytes) -> int:
+    """The argument of :func:`pack_amount`."""
+    return _number(packed, "little", signed=True)
+
+
 class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
     """A report with its place in the log and the state of its order.
 
     A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` if that is not
     known.  ``cum_notional`` and ``fee`` are in ticks times lots.  The first is None without a fill, or if an earlier
     fill is not known; ``fee`` and ``position`` are None unless this is a booked fill.  The text of a number is empty.
+
+    In an instrument with assets, reports of orders have a ``balance``, and fills a ``settlement`` with the fee.
     """
 
     sequence: int = 0
@@ -84,6 +162,9 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
     attributes: Attributes | None = None
     text_id: str = ""
     orig_text_id: str = ""
+    balance: BalancePart | None = None
+    settlement: SettlementPart | None = None
+    movement: MovementPart | None = None
 
     @property
     def self_trade(self) -> int:
@@ -112,6 +193,10 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
             parts |= HAS_TEXTS
             rest += bytes([len(self.text_id), len(self.orig_text_id)]) + (self.text_id + self.orig_text_id).encode()
             rest += bytes(-len(rest) % 8)
+        for bit, part in (HAS_BALANCE, self.balance), (HAS_SETTLEMENT, self.settlement), (HAS_MOVEMENT, self.movement):
+            if part is not None:
+                parts |= bit
+                rest += part.pack()
         fields = msgspec.structs.astuple(self)
         return _FIXED.pack(*fields[:_SIZE], MIN_FULL_BYTES + len(rest), parts, *fields[_SIZE : _SIZE + 4]) + rest
 
@@ -163,7 +248,7 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
     if parts & HAS_ATTRIBUTES:
         at += TERMS.size
         if at <= end:
-            attributes = Attributes(*TERMS.unpack_from(records, at - TERMS.size)[1:])
+            attributes = unpack_attributes(records, at - TERMS.size)
     if parts & HAS_TEXTS:
         first = at = at + 2
         if at <= end:
@@ -172,7 +257,31 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
             if at <= end:
                 texts = str(records[first:at], "ascii")
                 text, orig_text = texts[:length], texts[length:]
+    money: tuple[Any, ...] = ()
+    if parts >= HAS_BALANCE:
+        first = at + (start - at) % 8
+        at = first + _MONEY_BYTES[parts // HAS_BALANCE]
+        if at <= end:
+            money = _unpack_money(records, first, parts)
     if at > end:
         raise ValueError(f"full reports: {end - rest} bytes do not hold the parts {parts:#x} of a record")
     fields: tuple[Any, ...] = (*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text)
-    return FullReport(*fields), end
+    return FullReport(*fields, *money), end
+
+
+def _unpack_money(records: bytes | memoryview, at: int, parts: int) -> tuple[Any, ...]:
+    """The parts ``balance``, ``settlement`` and ``movement``, or None for each."""
+    balance = settlement = movement = None
+    if parts & HAS_BALANCE:
+        asset, free, locked = BALANCE.unpack_from(records, at)
+        balance = BalancePart(asset, _number(free, "little"), _number(locked, "little"))
+        at += BALANCE.size
+    if parts & HAS_SETTLEMENT:
+        paid, received, fee, fee_asset, asset, free, locked = SETTLEMENT.unpack_from(records, at)
+        paid, received, fee, free, locked = map(unpack_amount, (paid, received, fee, free, locked))
+        settlement = SettlementPart(paid, received, fee, fee_asset, asset, free, locked)
+        at += SETTLEMENT.size
+    if parts & HAS_MOVEMENT:
+        amount, kind, length, other, number, source = MOVEMENT.unpack_from(records, at)
+        movement = MovementPart(unpack_amount(amount), kind, other, number, str(source[:length], "ascii"))
+    return balance, settlement, movement

@@ -66,7 +66,7 @@ COMMAND: Final = Struct("<BBBBIIIQQqq")
 #: A trade makes two reports with the same ``trade_id``: first the taker's, then the maker's.
 REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 
-#: type (TERMS), trail, peg, reserved, peg offset,
+#: type (TERMS), trail, peg, (flags), peg offset,
 #: stop price, display quantity, minimum quantity, expire time (ns), partner
 #:
 #: A record in the place of a command, from level 1 on: what the next command, a NEW, has beyond its own fields.
@@ -75,6 +75,8 @@ REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 #: ``trail`` is 0, or what the stop price is then (:class:`~matchengine.exchange.types.Trail`).  ``peg`` is 0, or from
 #: which price the order gets its own (:class:`~matchengine.exchange.types.Peg`), with an offset in ticks.
 TERMS: Final = Struct("<BBBxiqqqqQ")
+#: The byte that :data:`TERMS` skips has :class:`~matchengine.exchange.types.AttributeFlag` from level 7 on.
+TERMS_FLAGS_AT: Final = 3
 
 #: action, side, reserved, instrument, order_id, price, quantity, trade_id
 #:

@@ -85,3 +85,23 @@ RECORDED_ORDERS: Final = 7
 EVERY_ROUTE_LEVEL: Final = 7
 #: A session of a gateway can have ``began`` and ``cluster``.
 SCHEDULED_SESSIONS: Final = 7
+#: Assets, balances, holds and settlement; deposits, transfers, withdrawals and busts.
+BALANCES: Final = 7
+#: DAY orders and statistics end with the trading day, which a calendar can set; exchange time can be repaired.
+TRADING_DAYS: Final = 7
+#: The distance of a trailing stop in percent is rounded up.
+ROUNDED_UP_TRAILS: Final = 7
+#: Trailing stops also follow the first trade of an order that trades at several prices.
+TRAILS_IN_SWEEPS: Final = 7
+#: An order that rests beyond a cancelling band is cancelled when another one comes to it.
+CANCELLED_OUTLIERS: Final = 7
+#: An OCO leg is lowered with the other one, and cannot be raised.
+MATCHED_LEGS: Final = 7
+#: Amendments and reductions respect the minimum quantity and notional.
+AMENDED_MINIMUMS: Final = 7
+#: A REPLACE can change the stop price.
+STOP_AMENDMENTS: Final = 7
+#: The flags of attributes: take-profit triggers, activation prices, and market orders by amount.
+TAKE_PROFIT: Final = 7
+#: Market orders take part in auctions.
+MARKET_AUCTIONS: Final = 7

@@ -13,24 +13,31 @@ from matchengine.exchange.types import OrdType, Phase, TimeInForce
 
 
 class AcceptedOrders(msgspec.Struct, frozen=True):
-    """The order types and times in force of new orders; with no types, orders can only be cancelled or reduced."""
+    """The order types and times in force of new orders; with no types, orders can only be cancelled or reduced.
+
+    From level 7 on, ``market_times_in_force`` alone decides about market orders.
+    """
 
     ord_types: frozenset[OrdType]
     times_in_force: frozenset[TimeInForce]
+    market_times_in_force: frozenset[TimeInForce]
 
 
-#: Without market orders: these trade at once or are cancelled, so they cannot be collected.
+#: Below level 7, market orders trade at once or are cancelled, so they cannot be collected.
 _WAITING: Final = frozenset({OrdType.LIMIT, OrdType.STOP, OrdType.STOP_LIMIT})
+_LASTING: Final = frozenset({TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD})
+_AT_ONCE: Final = _LASTING | {TimeInForce.IOC, TimeInForce.FOK}
+_OPENING: Final = _LASTING | {TimeInForce.AT_THE_OPENING}
 #: Below level 3, orders for the close are accepted only in the closing auction.
-_LASTING: Final = frozenset({TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD, TimeInForce.AT_THE_CLOSE})
-_NOTHING: Final = AcceptedOrders(frozenset(), frozenset())
+_CLOSING: Final = _LASTING | {TimeInForce.AT_THE_CLOSE}
+_NOTHING: Final = AcceptedOrders(frozenset(), frozenset(), frozenset())
 
 PHASES: Final = {
-    Phase.CONTINUOUS: AcceptedOrders(frozenset(OrdType), _LASTING | {TimeInForce.IOC, TimeInForce.FOK}),
-    Phase.PRE_OPEN: AcceptedOrders(_WAITING, _LASTING | {TimeInForce.AT_THE_OPENING}),
-    Phase.OPENING_AUCTION: AcceptedOrders(_WAITING, _LASTING | {TimeInForce.AT_THE_OPENING}),
-    Phase.CLOSING_AUCTION: AcceptedOrders(_WAITING, _LASTING),
-    Phase.VOLATILITY_AUCTION: AcceptedOrders(_WAITING, _LASTING),
+    Phase.CONTINUOUS: AcceptedOrders(frozenset(OrdType), _AT_ONCE | _CLOSING, _AT_ONCE),
+    Phase.PRE_OPEN: AcceptedOrders(_WAITING, _OPENING | _CLOSING, _OPENING),
+    Phase.OPENING_AUCTION: AcceptedOrders(_WAITING, _OPENING | _CLOSING, _OPENING),
+    Phase.CLOSING_AUCTION: AcceptedOrders(_WAITING, _CLOSING, _CLOSING),
+    Phase.VOLATILITY_AUCTION: AcceptedOrders(_WAITING, _CLOSING, _LASTING),
     Phase.HALTED: _NOTHING,
     Phase.CLOSED: _NOTHING,
     Phase.DELISTED: _NOTHING,

@@ -18,9 +18,9 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
     ``stop_price`` is 0 unless the order waits for it, and ``price`` is 0 for a market order that does.  If the price
     follows the book, ``price`` is the order's own limit, or 0, and ``peg`` a floating :class:`~.types.Peg`.
 
-    An order that ends at the next midnight is a DAY order, however it was sent.  ``trail`` is the distance of a
-    trailing stop, below 0 in hundredths of a percent.  Only orders outside the book keep ``self_trade``.  ``partner``
-    is an order id.
+    A DAY order expires at the end of the trading day, if that is known.  ``trail`` is the distance of a trailing stop,
+    below 0 in hundredths of a percent, and ``activation_price`` is 0 once it follows.  Only orders outside the book
+    keep ``self_trade``.  ``partner`` is an order id.
     """
 
     order_id: int
@@ -40,6 +40,8 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
     trail: int = 0
     self_trade: int = 0
     partner: int = 0
+    is_take_profit: bool = False
+    activation_price: int = 0
 
 
 class AuctionResult(msgspec.Struct, frozen=True, gc=False):
@@ -55,7 +57,7 @@ class AuctionResult(msgspec.Struct, frozen=True, gc=False):
 
 
 class DaySummary(msgspec.Struct, frozen=True, gc=False):
-    """What has traded since midnight, UTC: the first, the highest and the lowest price, and the quantity.
+    """What has traded on this trading day: the first, the highest and the lowest price, and the quantity.
 
     All are 0 without a trade.
     """
@@ -69,7 +71,8 @@ class DaySummary(msgspec.Struct, frozen=True, gc=False):
 class Position(msgspec.Struct, frozen=True, gc=False):
     """What an account has bought and sold in an instrument, the fees, and its limits there (0: none).
 
-    Amounts are in ticks times lots.  Sums may exceed 64 bits.
+    Amounts are in ticks times lots.  Sums may exceed 64 bits.  ``fees`` is for fills without assets; ``quote_fees`` is
+    what the others have paid in the quote asset, less rebates, in its units.
     """
 
     bought: int
@@ -80,6 +83,31 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_order_quantity: int
     max_order_amount: int
     max_position: int
+    quote_fees: int = 0
+
+
+class Balance(msgspec.Struct, frozen=True, gc=False):
+    """What an account has of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
+
+    free: int
+    locked: int
+
+
+class InstrumentAssets(msgspec.Struct, frozen=True, gc=False):
+    """The numbers of the assets in which an instrument's trades are settled, and how fees are paid.
+
+    A lot is ``base_per_lot`` units of the base asset, and one tick times one lot is ``quote_per_amount`` units of the
+    quote asset.  Fees are taken out of what is received if ``is_fee_received``.  Otherwise they are paid in the quote
+    asset, and a buy holds ``max_fee`` millionths for them.
+    """
+
+    base: int
+    quote: int
+    base_per_lot: int
+    quote_per_amount: int
+    is_fee_received: bool
+    max_fee: int
+    fee_account: int
 
 
 class Quote(msgspec.Struct, frozen=True, gc=False):

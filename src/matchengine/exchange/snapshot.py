@@ -212,8 +212,8 @@ class ExchangeSnapshotReader:
             yield instrument, rule, value
 
     def _can_be_rule(self, rule: int, value: int) -> bool:
-        # A tick table is a part of its own.
-        return rule != Rule.PRICE_STEP and is_rule_value(rule, value, self.level)
+        # A tick table is a part of its own, and the end of a day is an action.
+        return rule not in (Rule.PRICE_STEP, Rule.END_DAY) and is_rule_value(rule, value, self.level)
 
     def timers(self) -> Iterator[tuple[int, int]]:
         """(account, time) of all timers, the first one first."""

@@ -18,6 +18,10 @@ MAX_PARTS = 100
 MAX_SHARES = 1000
 #: Steps of prices of one instrument.
 MAX_RANGES = 32
+#: Amounts of an asset are whole numbers of its smallest unit.  What all accounts have of one stays below this.
+MAX_AMOUNT_UNITS = 10**38
+#: Fee rates are in millionths.
+WHOLE_RATE = 1_000_000
 
 
 class Side(IntEnum):
@@ -80,6 +84,17 @@ class OrderFlag(IntEnum):
     #: A REPLACE leaves the price, or the open quantity, as it is.
     KEEP_PRICE = 64
     KEEP_QUANTITY = 128
+
+
+class AttributeFlag(IntEnum):
+    """Bits of the flags in the attributes of an order, from level 7 on."""
+
+    #: A stop order is reached like a stop of the other side.
+    TAKE_PROFIT = 1
+    #: The minimum quantity is the price at which a trailing stop begins to follow.
+    ACTIVATION = 2
+    #: The quantity of a market order is a budget, in ticks times lots.
+    BY_AMOUNT = 4
 
 
 class Trail(IntEnum):
@@ -168,7 +183,8 @@ class Rule(IntEnum):
     DUE = 12
     #: 1: every fill is booked in the positions of both accounts.
     POSITIONS = 13
-    #: What booked trades cost, in millionths of the amount.  In an auction, both sides are makers.
+    #: What booked trades and those of instruments with assets cost, in millionths of the amount.  In an auction, both
+    #: sides are makers.  Where fees are paid in the quote asset, a maker fee below 0 is a rebate.
     MAKER_FEE = 14
     TAKER_FEE = 15
     #: When phases begin, every day: nanoseconds since midnight, UTC, where a whole day stands for midnight itself.
@@ -202,6 +218,12 @@ class Rule(IntEnum):
     #: A second band, around a price that only commands and auctions set.  From level 6 on.
     STATIC_BAND = 33
     REFERENCE_PRICE = 34
+    #: When the trading day ends.  No command sets it.  This and the next two are from level 7 on.
+    DAY_END = 35
+    #: 1: only END_DAY and the phase CLOSED end the day.
+    CALENDAR = 36
+    #: An action, with the value 1: the trading day ends.  It is never stored.
+    END_DAY = 37
 
 
 class Unit(IntEnum):
@@ -275,7 +297,11 @@ class ExecType(IntEnum):
     EXPIRED = ord("C")
     RESTATED = ord("D")
     TRADE = ord("F")
+    #: A trade was busted.
+    TRADE_CANCEL = ord("H")
     TRIGGERED = ord("L")
+    #: Not FIX's: a balance has changed, and not by an order of its account.  Only full reports have it.
+    MOVEMENT = ord("M")
     #: Stands for FIX's OrderMassCancelReport message (35=r).
     ALL_CANCELED = ord("r")
 
@@ -289,6 +315,22 @@ class OrdStatus(IntEnum):
     CANCELED = ord("4")
     REJECTED = ord("8")
     EXPIRED = ord("C")
+
+
+class MovementKind(IntEnum):
+    """Why a balance has changed."""
+
+    DEPOSIT = 1
+    TRANSFER = 2
+    WITHDRAWAL_RESERVED = 3
+    WITHDRAWAL_POSTED = 4
+    WITHDRAWAL_VOIDED = 5
+    FEE = 6
+    BUST = 7
+    #: Another account pays what a party of a busted trade cannot give back.
+    COVER = 8
+    #: No report names it: a fill has a settlement instead.
+    TRADE = 9
 
 
 class UpdateAction(IntEnum):
@@ -376,6 +418,9 @@ class Reason(IntEnum):
     TOO_MANY_GRANTS = 66
     # another unsolicited cancel
     BEYOND_BAND = 67
+    # balances
+    INSUFFICIENT_FUNDS = 68
+    NO_LIQUIDITY = 69
 
 
 #: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.

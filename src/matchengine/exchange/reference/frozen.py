@@ -153,7 +153,7 @@ def _trails(book: OrderBook) -> list[bytes]:
 
 
 def _position(account: int, instrument: int, position: Position) -> bytes:
-    *sums, quantity, notional, exposure = astuple(position)
+    *sums, quantity, notional, exposure, _ = astuple(position)
     # Only a damaged snapshot brings sums that exceed their bytes.
     packed = ((each % 256**_SUM_BYTES).to_bytes(_SUM_BYTES, "little") for each in sums)
     return snapshot.POSITION.pack(account, instrument, quantity, notional, exposure) + b"".join(packed)

@@ -19,6 +19,7 @@ _MAX_SUM: Final = 2**160 - 1
 _POSITION: Final = (
     *((unit, _MAX_SUM) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS, Unit.AMOUNT, Unit.AMOUNT)),
     *((unit, MAX_INT64) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS)),
+    (Unit.NONE, _MAX_SUM),
 )
 
 
