@@ -125,7 +125,7 @@ def named(reports, query):
     found = [report for report in reports if report.sequence and query.account in (None, report.account)]
     order_id = query.order_id
     if query.cl_ord_id:
-        order_id = next((each.order_id for each in reversed(found) if each.cl_ord_id == query.cl_ord_id), 0) or -1
+        order_id = next((r.order_id for r in reversed(found) if r.cl_ord_id == query.cl_ord_id and r.order_id), -1)
     return [
         report
         for report in found
@@ -201,9 +201,9 @@ def test_last_reports_and_parties_are_those_of_a_search(seed):
 
         def by_name(reports, some=some):
             seen = [each for each in reports if (each.account, each.cl_ord_id) == (some.account, some.cl_ord_id)]
-            order = [each for each in seen if each.sequence][-1:]
+            order = [each for each in seen if each.sequence and each.order_id][-1:]
             candidates = [each for each in seen if each.exec_type == ExecType.REJECTED]
-            candidates += last(reports, order[0].order_id) if order and order[0].order_id else ()
+            candidates += last(reports, order[0].order_id) if order else ()
             return [each for each in reports if any(each is other for other in candidates)][-1:]
 
         if some.order_id:

@@ -41,7 +41,15 @@ cdef enum:
     TRADE_ID_AT = 40
     SEQUENCE_AT = 88
     SIZE_AT = 128
+    PARTS_AT = 130
     MIN_REPORT_BYTES = 136
+    # The last parts of a full report.
+    HAS_SETTLEMENT = 64
+    HAS_MOVEMENT = 128
+    BALANCE_BYTES = 40
+    SETTLEMENT_BYTES = 88
+    MOVEMENT_BYTES = 48
+    RECEIVED_ASSET_AT = 52
     MAX_WORDS = 64
     # Of a mark and of a book update.
     BOOK_BYTES = 40
@@ -530,8 +538,8 @@ cdef class Runs:
                 if not self.first_order_id and at[0] == b"0":
                     self.first_order_id = word(at + ORDER_ID_AT)
                 if not self.first_trade_id:
-                    self.first_trade_id = word(at + TRADE_ID_AT)
-                trade_id = max(trade_id, word(at + TRADE_ID_AT))
+                    self.first_trade_id = trade_id_of(at, REPORTS)
+                trade_id = max(trade_id, trade_id_of(at, REPORTS))
             at += size
         self.log.count, self.last_trade_id = count, trade_id
         return 0
@@ -693,7 +701,7 @@ cdef void add_terms(Terms* terms, Record* records, Py_ssize_t count, int column)
 
 cdef inline int64_t trade_id_of(Record record, int column) noexcept nogil:
     if column == REPORTS:
-        return word(record + TRADE_ID_AT)
+        return word(record + TRADE_ID_AT) & -<int64_t>(record[0] == b"F")
     return word(record + 32) & -<int64_t>IS_TRADE[record[0]]
 
 
@@ -744,11 +752,26 @@ cdef inline bint is_within(Range* wanted, Record position) noexcept:
     )
 
 
+cdef inline bint moves(Record report, Py_ssize_t size, int64_t asset) noexcept:
+    cdef bint is_settled = report[PARTS_AT] & HAS_SETTLEMENT != 0
+    cdef Py_ssize_t settlement = size - MOVEMENT_BYTES * (report[PARTS_AT] & HAS_MOVEMENT != 0)
+    settlement -= SETTLEMENT_BYTES * is_settled
+    if settlement == size or settlement - BALANCE_BYTES < MIN_REPORT_BYTES:
+        return False
+    return (
+        asset == ANY
+        or asset == half(report + settlement - BALANCE_BYTES)
+        or (is_settled and asset == half(report + settlement + RECEIVED_ASSET_AT))
+    )
+
+
 def select(bytes records not None, match):
     cdef Range wanted = range_of(match)
     cdef int64_t account = match.account, exec_type = match.exec_type, key
     cdef int64_t first_order_id = match.first_order_id, last_order_id = match.last_order_id
     cdef uint64_t cl_ord_id = match.cl_ord_id
+    cdef bint must_move = match.asset is not None
+    cdef int64_t asset = match.asset or 0
     cdef bytes instruments = <bytes?>match.instruments
     cdef Py_ssize_t size, found = 0, numbers = len(instruments)
     cdef Record at = start_of(records), end = at + len(records)
@@ -762,9 +785,10 @@ def select(bytes records not None, match):
             and (not cl_ord_id or cl_ord_id == <uint64_t>word(at + CL_ORD_ID_AT))
             and (exec_type == ANY or exec_type == at[0])
             and is_within(&wanted, at + SEQUENCE_AT)
-            and wanted.first_trade_id <= word(at + TRADE_ID_AT) <= wanted.last_trade_id
+            and wanted.first_trade_id <= trade_id_of(at, REPORTS) <= wanted.last_trade_id
             and (account == ANY or account == half(at + ACCOUNT_AT))
             and (not numbers or (half(at + INSTRUMENT_AT) < numbers and start_of(instruments)[half(at + INSTRUMENT_AT)]))
+            and (not must_move or moves(at, size, asset))
         ):
             memcpy(out.start + found, at, size)
             found += size
@@ -786,7 +810,7 @@ def last_of_orders(bytes records not None, dict last not None):
     while at < end:
         size = checked_size(at, end, REPORTS)
         order_id = word(at + ORDER_ID_AT)
-        if order_id in last:
+        if order_id in last and at[0] != b"H":
             last[order_id] = copy_of(at, size)
         at += size
 

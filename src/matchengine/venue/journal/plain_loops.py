@@ -17,7 +17,15 @@ from itertools import groupby
 from struct import Struct, pack
 from typing import Final
 
-from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT
+from matchengine.exchange.full_reports import (
+    BALANCE,
+    HAS_MOVEMENT,
+    HAS_SETTLEMENT,
+    MIN_FULL_BYTES,
+    MOVEMENT,
+    SETTLEMENT,
+    SIZE_AT,
+)
 from matchengine.exchange.layout import BOOK_UPDATE, TRADE
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
@@ -49,6 +57,8 @@ _TRADED: Final = frozenset(map(int, (UpdateAction.TRADED, UpdateAction.CROSSED, 
 #: The reports by which an order gets a client id, or fails to.
 _NAMING: Final = frozenset(map(int, (ExecType.NEW, ExecType.REPLACED, ExecType.REJECTED)))
 _NEW: Final = int(ExecType.NEW)
+_FILL: Final = int(ExecType.TRADE)
+_BUST: Final = int(ExecType.TRADE_CANCEL)
 
 
 def split(records: bytes, column: int = REPORTS) -> list[bytes]:
@@ -80,6 +90,10 @@ def _key(record: bytes, column: int) -> int:
         return int.from_bytes(record[4:8], "little")
     _, _, account, _, _, _, sequence, _, _ = _REPORT.unpack_from(record)
     return int(account) if sequence else UNNUMBERED
+
+
+def _trade_id(report: bytes) -> int:
+    return _REPORT.unpack_from(report)[5] if report[0] == _FILL else 0
 
 
 def _position(record: bytes, column: int) -> tuple[int, ...]:
@@ -201,8 +215,8 @@ class Runs:
             added.setdefault(key, []).append(record)
             self._log.append((key, record))
             if self._column == REPORTS and key != UNNUMBERED:
-                exec_type, _, _, order_id, _, trade_id, *_ = _REPORT.unpack_from(record)
-                if exec_type == _NEW and not self.first_order_id:
+                order_id, trade_id = self._ids(record)
+                if record[0] == _NEW and not self.first_order_id:
                     self.first_order_id = order_id
                 self.first_trade_id = self.first_trade_id or trade_id
                 self.last_trade_id = max(self.last_trade_id, trade_id)
@@ -277,8 +291,7 @@ class Runs:
     def _ids(self, record: bytes) -> tuple[int, int]:
         """The order id of a report, and the trade id of a report or an update; otherwise 0."""
         if self._column == REPORTS:
-            fields = _REPORT.unpack_from(record)
-            return fields[3], fields[5]
+            return _REPORT.unpack_from(record)[3], _trade_id(record)
         return 0, BOOK_UPDATE.unpack(record)[7] if record[0] in _TRADED else 0
 
     def _bounds(self, block: list[bytes]) -> bytes:
@@ -323,22 +336,32 @@ def _is_within(match: Match, sequence: int, index: int, time: int) -> bool:
     )
 
 
+def _moves(report: bytes, asset: int) -> bool:
+    parts = report[SIZE_AT + 2]
+    settlement = len(report) - MOVEMENT.size * bool(parts & HAS_MOVEMENT)
+    settlement -= SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
+    balance = settlement - BALANCE.size
+    if settlement == len(report) or balance < MIN_FULL_BYTES:
+        return False
+    received = SETTLEMENT.unpack_from(report, settlement)[4] if parts & HAS_SETTLEMENT else ANY
+    return asset in (ANY, BALANCE.unpack_from(report, balance)[0], received)
+
+
 def select(records: bytes, match: Match) -> bytes:
     """The reports that match."""
     found = []
     for record in split(records):
-        exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time = _REPORT.unpack_from(
-            record
-        )
+        exec_type, instrument, account, order_id, cl_ord_id, _, sequence, index, time = _REPORT.unpack_from(record)
         if (
             (match.key in (ANY, account) if sequence else match.key == UNNUMBERED)
             and _is_within(match, sequence, index, time)
-            and match.first_trade_id <= trade_id <= match.last_trade_id
+            and match.first_trade_id <= _trade_id(record) <= match.last_trade_id
             and match.first_order_id <= order_id <= match.last_order_id
             and match.account in (ANY, account)
             and match.exec_type in (ANY, exec_type)
             and match.cl_ord_id in (0, cl_ord_id)
             and (not match.instruments or any(match.instruments[instrument : instrument + 1]))
+            and (match.asset is None or _moves(record, match.asset))
         ):
             found.append(record)
     return b"".join(found)
@@ -353,9 +376,9 @@ def last_before(records: bytes, size: int) -> tuple[int, int]:
 
 
 def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:
-    """Replace the value of each order id in ``last`` by the last of the reports that is about that order."""
+    """Replace the value of each order id in ``last`` by the last of the reports that tells the state of that order."""
     for record in split(records):
-        if (order_id := _REPORT.unpack_from(record)[3]) in last:
+        if (order_id := _REPORT.unpack_from(record)[3]) in last and record[0] != _BUST:
             last[order_id] = record
 
 

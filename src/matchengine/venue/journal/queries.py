@@ -53,6 +53,8 @@ _PART_BYTES: Final = 256 * 1024
 #: Of candles: a time.
 _TOKEN: Final = Struct("<qq")
 _OPEN: Final = bytes([OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED])
+#: The client id in these reports is that of a mass cancel, or one that another order may have by now.
+_NAMELESS: Final = bytes([ExecType.ALL_CANCELED, ExecType.TRADE_CANCEL])
 
 
 class Paging(msgspec.Struct, frozen=True):
@@ -314,8 +316,8 @@ def _last_named(view: JournalView, account: int, match: Match) -> tuple[bytes, P
     parts = view.having([loops.term(CLIENT_ID, account, match.cl_ord_id)], _overlapping(view.parts, match))
     for part in reversed(parts):
         for block in part.blocks(REPORTS, match, is_reversed=True):
-            if found := loops.select(block, match):
-                return loops.split(found)[-1], part
+            if found := [row for row in loops.split(loops.select(block, match)) if row[0] not in _NAMELESS]:
+                return found[-1], part
     return b"", None
 
 

@@ -90,6 +90,9 @@ class Match(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
     ``key`` is a run, or ANY for all but UNNUMBERED.  The fields from ``account`` on are for reports only, and those
     that are ANY or empty hold for all.  ``instruments`` has a byte for each number, which is 1 for those that match.
+    With ``asset``, only reports match that move it, or with ANY any asset.
+
+    Here and in all indexes only a fill has a trade id: that of a bust is old, and a rejection has other things there.
     """
 
     key: int
@@ -106,6 +109,7 @@ class Match(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     last_order_id: int = MAX_INT64
     cl_ord_id: int = 0
     instruments: bytes = b""
+    asset: int | None = None
 
 
 class Encoded(NamedTuple):
