@@ -23,6 +23,7 @@ from matchengine.errors import (
     DataDirInUseError,
     EngineError,
     ForbiddenError,
+    FundingError,
     GapError,
     InputError,
     MachineError,
@@ -56,6 +57,7 @@ if TYPE_CHECKING:
     from matchengine.replication.config import NodeConfig
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.replication.node import Node
+    from matchengine.venue.client import fundings
     from matchengine.venue.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
 
 __all__ = [
@@ -80,6 +82,7 @@ __all__ = [
     "ExchangeClient",
     "ExchangeReader",
     "ForbiddenError",
+    "FundingError",
     "GapError",
     "Hashable",
     "InputError",
@@ -112,6 +115,7 @@ __all__ = [
     "Timing",
     "UnknownOutcomeError",
     "WrongClusterError",
+    "fundings",
     "query",
 ]
 
@@ -138,6 +142,8 @@ def __getattr__(name: str) -> Any:
         from importlib.metadata import version  # noqa: PLC0415 - it takes a tenth of the start of a command
 
         return version("matchengine")
+    if name == "fundings":
+        return import_module("matchengine.venue.client.fundings")
     if name not in _LAZY:
         raise AttributeError(f"module 'matchengine' has no attribute {name!r}")
     return getattr(import_module(_LAZY[name]), name)
@@ -145,4 +151,4 @@ def __getattr__(name: str) -> Any:
 
 def __dir__() -> list[str]:
     """The lazy names as well."""
-    return sorted({*globals(), *_LAZY, "__version__"})
+    return sorted({*globals(), *_LAZY, "fundings", "__version__"})

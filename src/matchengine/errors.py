@@ -5,6 +5,9 @@ Arguments that are wrong by themselves raise TypeError or ValueError instead, be
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import Any
+
 
 class MatchEngineError(Exception):
     """Base of all errors of this package that a caller may want to handle."""
@@ -32,6 +35,24 @@ class UnknownOutcomeError(MatchEngineError):
 
 class RefusedError(MatchEngineError):
     """The request was refused before anything was executed; the text says why."""
+
+
+class FundingError(MatchEngineError):
+    """The exchange has refused deposits, transfers or withdrawals, and executed the others of the same call.
+
+    ``outcomes`` has a ``FundingOutcome`` for each instruction, and ``reason`` is that of the first refusal.
+    """
+
+    def __init__(self, outcomes: Sequence[Any]) -> None:
+        super().__init__(outcomes)
+        self.outcomes = outcomes
+        self._refused = [each for each in outcomes if each.reason]
+        self.reason: str = self._refused[0].reason
+
+    def __str__(self) -> str:
+        first, count = self._refused[0], len(self.outcomes)
+        others = f" ({len(self._refused)} of {count} were refused)" if count > 1 else ""
+        return f"{first.reason}: {first.text}{others}"
 
 
 class BusyError(RefusedError):

@@ -281,6 +281,10 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
     account_status = _blocking(exchange.ExchangeReader.account_status)
     grants = _blocking(exchange.ExchangeReader.grants)
     gateway_sessions = _blocking(exchange.ExchangeReader.gateway_sessions)
+    assets = _blocking(exchange.ExchangeReader.assets)
+    balances = _blocking(exchange.ExchangeReader.balances)
+    all_balances = _iterating(exchange.ExchangeReader.all_balances)
+    funding_status = _blocking(exchange.ExchangeReader.funding_status)
     order_pages = _iterating(exchange.ExchangeReader.order_pages)
     follow = _iterating(exchange.ExchangeReader.follow)
     follow_by_order = _iterating(exchange.ExchangeReader.follow_by_order)
@@ -360,6 +364,15 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     grant = _blocking(exchange.ExchangeClient.grant)
     revoke = _blocking(exchange.ExchangeClient.revoke)
     change_gateway_sessions = _blocking(exchange.ExchangeClient.change_gateway_sessions)
+    add_asset = _blocking(exchange.ExchangeClient.add_asset)
+    set_assets = _blocking(exchange.ExchangeClient.set_assets)
+    deposit = _blocking(exchange.ExchangeClient.deposit)
+    transfer = _blocking(exchange.ExchangeClient.transfer)
+    withdraw = _blocking(exchange.ExchangeClient.withdraw)
+    post_withdrawal = _blocking(exchange.ExchangeClient.post_withdrawal)
+    void_withdrawal = _blocking(exchange.ExchangeClient.void_withdrawal)
+    fund = _blocking(exchange.ExchangeClient.fund)
+    bust = _blocking(exchange.ExchangeClient.bust)
 
     @contextmanager
     def cancel_on_disconnect(self, seconds: float) -> Iterator[None]:

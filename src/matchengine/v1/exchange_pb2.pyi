@@ -66,6 +66,18 @@ class SessionAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SESSION_ACTION_STORE: _ClassVar[SessionAction]
     SESSION_ACTION_FORGET: _ClassVar[SessionAction]
 
+class ChangeKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    CHANGE_KIND_UNSPECIFIED: _ClassVar[ChangeKind]
+    CHANGE_KIND_DEPOSIT: _ClassVar[ChangeKind]
+    CHANGE_KIND_TRANSFER: _ClassVar[ChangeKind]
+    CHANGE_KIND_WITHDRAWAL_RESERVED: _ClassVar[ChangeKind]
+    CHANGE_KIND_WITHDRAWAL_POSTED: _ClassVar[ChangeKind]
+    CHANGE_KIND_WITHDRAWAL_VOIDED: _ClassVar[ChangeKind]
+    CHANGE_KIND_FEE: _ClassVar[ChangeKind]
+    CHANGE_KIND_BUST: _ClassVar[ChangeKind]
+    CHANGE_KIND_COVER: _ClassVar[ChangeKind]
+
 class Liquidity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     LIQUIDITY_UNSPECIFIED: _ClassVar[Liquidity]
@@ -80,6 +92,20 @@ class UpdateAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     UPDATE_ACTION_DELETED: _ClassVar[UpdateAction]
     UPDATE_ACTION_TRADED: _ClassVar[UpdateAction]
     UPDATE_ACTION_REDUCED: _ClassVar[UpdateAction]
+
+class FeeMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    FEE_MODE_QUOTE: _ClassVar[FeeMode]
+    FEE_MODE_RECEIVED: _ClassVar[FeeMode]
+
+class FundingKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    FUNDING_KIND_UNSPECIFIED: _ClassVar[FundingKind]
+    FUNDING_KIND_DEPOSIT: _ClassVar[FundingKind]
+    FUNDING_KIND_TRANSFER: _ClassVar[FundingKind]
+    FUNDING_KIND_WITHDRAW: _ClassVar[FundingKind]
+    FUNDING_KIND_POST_WITHDRAWAL: _ClassVar[FundingKind]
+    FUNDING_KIND_VOID_WITHDRAWAL: _ClassVar[FundingKind]
 SIDE_UNSPECIFIED: Side
 SIDE_BUY: Side
 SIDE_SELL: Side
@@ -117,6 +143,15 @@ SESSION_ACTION_UNSPECIFIED: SessionAction
 SESSION_ACTION_CLAIM: SessionAction
 SESSION_ACTION_STORE: SessionAction
 SESSION_ACTION_FORGET: SessionAction
+CHANGE_KIND_UNSPECIFIED: ChangeKind
+CHANGE_KIND_DEPOSIT: ChangeKind
+CHANGE_KIND_TRANSFER: ChangeKind
+CHANGE_KIND_WITHDRAWAL_RESERVED: ChangeKind
+CHANGE_KIND_WITHDRAWAL_POSTED: ChangeKind
+CHANGE_KIND_WITHDRAWAL_VOIDED: ChangeKind
+CHANGE_KIND_FEE: ChangeKind
+CHANGE_KIND_BUST: ChangeKind
+CHANGE_KIND_COVER: ChangeKind
 LIQUIDITY_UNSPECIFIED: Liquidity
 LIQUIDITY_MAKER: Liquidity
 LIQUIDITY_TAKER: Liquidity
@@ -126,6 +161,14 @@ UPDATE_ACTION_ADDED: UpdateAction
 UPDATE_ACTION_DELETED: UpdateAction
 UPDATE_ACTION_TRADED: UpdateAction
 UPDATE_ACTION_REDUCED: UpdateAction
+FEE_MODE_QUOTE: FeeMode
+FEE_MODE_RECEIVED: FeeMode
+FUNDING_KIND_UNSPECIFIED: FundingKind
+FUNDING_KIND_DEPOSIT: FundingKind
+FUNDING_KIND_TRANSFER: FundingKind
+FUNDING_KIND_WITHDRAW: FundingKind
+FUNDING_KIND_POST_WITHDRAWAL: FundingKind
+FUNDING_KIND_VOID_WITHDRAWAL: FundingKind
 
 class InstrumentRules(_message.Message):
     __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
@@ -190,7 +233,7 @@ class InstrumentRules(_message.Message):
     def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
 
 class NewOrder(_message.Message):
-    __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id")
+    __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id", "take_profit", "activation_price", "amount")
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     SIDE_FIELD_NUMBER: _ClassVar[int]
@@ -211,6 +254,9 @@ class NewOrder(_message.Message):
     PEG_OFFSET_FIELD_NUMBER: _ClassVar[int]
     FLOATING_FIELD_NUMBER: _ClassVar[int]
     PARTNER_TEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    TAKE_PROFIT_FIELD_NUMBER: _ClassVar[int]
+    ACTIVATION_PRICE_FIELD_NUMBER: _ClassVar[int]
+    AMOUNT_FIELD_NUMBER: _ClassVar[int]
     cl_ord_id: int
     symbol: str
     side: Side
@@ -231,7 +277,10 @@ class NewOrder(_message.Message):
     peg_offset: str
     floating: bool
     partner_text_id: str
-    def __init__(self, cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner: _Optional[int] = ..., text_id: _Optional[str] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner_text_id: _Optional[str] = ...) -> None: ...
+    take_profit: bool
+    activation_price: str
+    amount: str
+    def __init__(self, cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner: _Optional[int] = ..., text_id: _Optional[str] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner_text_id: _Optional[str] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., amount: _Optional[str] = ...) -> None: ...
 
 class CancelOrder(_message.Message):
     __slots__ = ("orig_cl_ord_id", "orig_text_id")
@@ -262,7 +311,7 @@ class ReduceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., quantity: _Optional[str] = ..., orig_text_id: _Optional[str] = ...) -> None: ...
 
 class ReplaceOrder(_message.Message):
-    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id")
+    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id", "stop_price")
     ORIG_CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -273,6 +322,7 @@ class ReplaceOrder(_message.Message):
     SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
     ORIG_TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    STOP_PRICE_FIELD_NUMBER: _ClassVar[int]
     orig_cl_ord_id: int
     cl_ord_id: int
     price: str
@@ -283,7 +333,8 @@ class ReplaceOrder(_message.Message):
     self_trade: SelfTrade
     orig_text_id: str
     text_id: str
-    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ...) -> None: ...
+    stop_price: str
+    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "symbol", "session", "session_commands", "trader")
@@ -454,7 +505,7 @@ class SubmitResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ...) -> None: ...
 
 class Report(_message.Message):
-    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting")
+    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount")
     EXEC_TYPE_FIELD_NUMBER: _ClassVar[int]
     ORD_STATUS_FIELD_NUMBER: _ClassVar[int]
     SIDE_FIELD_NUMBER: _ClassVar[int]
@@ -498,6 +549,13 @@ class Report(_message.Message):
     FLOATING_FIELD_NUMBER: _ClassVar[int]
     PARTNER_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
+    TAKE_PROFIT_FIELD_NUMBER: _ClassVar[int]
+    ACTIVATION_PRICE_FIELD_NUMBER: _ClassVar[int]
+    FEE_ASSET_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    BALANCES_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_FIELD_NUMBER: _ClassVar[int]
+    BY_AMOUNT_FIELD_NUMBER: _ClassVar[int]
     exec_type: str
     ord_status: str
     side: Side
@@ -541,7 +599,28 @@ class Report(_message.Message):
     floating: bool
     partner: int
     waiting: bool
-    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ..., order_qty: _Optional[str] = ..., entry_time: _Optional[int] = ..., cum_notional: _Optional[str] = ..., avg_px: _Optional[str] = ..., fee: _Optional[str] = ..., liquidity: _Optional[_Union[Liquidity, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner: _Optional[int] = ..., waiting: _Optional[bool] = ...) -> None: ...
+    take_profit: bool
+    activation_price: str
+    fee_asset: str
+    text: str
+    balances: _containers.RepeatedCompositeFieldContainer[Balance]
+    change: BalanceChange
+    by_amount: bool
+    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ..., order_qty: _Optional[str] = ..., entry_time: _Optional[int] = ..., cum_notional: _Optional[str] = ..., avg_px: _Optional[str] = ..., fee: _Optional[str] = ..., liquidity: _Optional[_Union[Liquidity, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner: _Optional[int] = ..., waiting: _Optional[bool] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., fee_asset: _Optional[str] = ..., text: _Optional[str] = ..., balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., change: _Optional[_Union[BalanceChange, _Mapping]] = ..., by_amount: _Optional[bool] = ...) -> None: ...
+
+class BalanceChange(_message.Message):
+    __slots__ = ("kind", "amount", "other_account", "source", "number")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    AMOUNT_FIELD_NUMBER: _ClassVar[int]
+    OTHER_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    kind: ChangeKind
+    amount: str
+    other_account: int
+    source: str
+    number: int
+    def __init__(self, kind: _Optional[_Union[ChangeKind, str]] = ..., amount: _Optional[str] = ..., other_account: _Optional[int] = ..., source: _Optional[str] = ..., number: _Optional[int] = ...) -> None: ...
 
 class AddInstrumentRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "tick_size", "lot_size")
@@ -851,18 +930,20 @@ class InstrumentStatusResponse(_message.Message):
     def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., phase_changes: _Optional[_Iterable[_Union[PhaseChange, _Mapping]]] = ..., sequence: _Optional[int] = ..., gap: _Optional[bool] = ...) -> None: ...
 
 class Instrument(_message.Message):
-    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted")
+    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted", "assets")
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     TICK_SIZE_FIELD_NUMBER: _ClassVar[int]
     LOT_SIZE_FIELD_NUMBER: _ClassVar[int]
     DELISTED_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
     instrument: int
     symbol: str
     tick_size: str
     lot_size: str
     delisted: bool
-    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ...) -> None: ...
+    assets: InstrumentAssets
+    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ...) -> None: ...
 
 class TotalsRequest(_message.Message):
     __slots__ = ()
@@ -950,7 +1031,7 @@ class OrderRequest(_message.Message):
     def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
-    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report")
+    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report", "take_profit", "activation_price")
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
@@ -975,6 +1056,8 @@ class OrderResponse(_message.Message):
     SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
     PARTNER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     LAST_REPORT_FIELD_NUMBER: _ClassVar[int]
+    TAKE_PROFIT_FIELD_NUMBER: _ClassVar[int]
+    ACTIVATION_PRICE_FIELD_NUMBER: _ClassVar[int]
     found: bool
     order_id: int
     account: int
@@ -999,7 +1082,9 @@ class OrderResponse(_message.Message):
     self_trade: SelfTrade
     partner_order_id: int
     last_report: Report
-    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ...) -> None: ...
+    take_profit: bool
+    activation_price: str
+    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
     __slots__ = ("account", "after_order_id", "trader")
@@ -1198,7 +1283,7 @@ class ReportsRequest(_message.Message):
     def __init__(self, account: _Optional[int] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ..., trader: _Optional[str] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class PackedReports(_message.Message):
-    __slots__ = ("parts", "instruments", "texts", "positions", "full")
+    __slots__ = ("parts", "instruments", "texts", "positions", "full", "assets")
     class Part(_message.Message):
         __slots__ = ("index", "exchange_time", "records")
         INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -1227,12 +1312,14 @@ class PackedReports(_message.Message):
     TEXTS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     FULL_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
     parts: _containers.RepeatedCompositeFieldContainer[PackedReports.Part]
     instruments: _containers.RepeatedCompositeFieldContainer[Instrument]
     texts: _containers.ScalarMap[int, str]
     positions: _containers.ScalarMap[int, str]
     full: bytes
-    def __init__(self, parts: _Optional[_Iterable[_Union[PackedReports.Part, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., texts: _Optional[_Mapping[int, str]] = ..., positions: _Optional[_Mapping[int, str]] = ..., full: _Optional[bytes] = ...) -> None: ...
+    assets: _containers.RepeatedCompositeFieldContainer[Asset]
+    def __init__(self, parts: _Optional[_Iterable[_Union[PackedReports.Part, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., texts: _Optional[_Mapping[int, str]] = ..., positions: _Optional[_Mapping[int, str]] = ..., full: _Optional[bytes] = ..., assets: _Optional[_Iterable[_Union[Asset, _Mapping]]] = ...) -> None: ...
 
 class ReportsResponse(_message.Message):
     __slots__ = ("sequence", "gap", "reports", "positions", "packed", "complete_since")
@@ -1318,3 +1405,227 @@ class PartiesResponse(_message.Message):
     index: int
     complete_since: int
     def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., index: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...
+
+class Asset(_message.Message):
+    __slots__ = ("asset", "symbol", "decimals")
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    DECIMALS_FIELD_NUMBER: _ClassVar[int]
+    asset: int
+    symbol: str
+    decimals: int
+    def __init__(self, asset: _Optional[int] = ..., symbol: _Optional[str] = ..., decimals: _Optional[int] = ...) -> None: ...
+
+class InstrumentAssets(_message.Message):
+    __slots__ = ("base", "quote", "fee_mode", "max_fee", "fee_account", "base_decimals", "quote_decimals")
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    QUOTE_FIELD_NUMBER: _ClassVar[int]
+    FEE_MODE_FIELD_NUMBER: _ClassVar[int]
+    MAX_FEE_FIELD_NUMBER: _ClassVar[int]
+    FEE_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    BASE_DECIMALS_FIELD_NUMBER: _ClassVar[int]
+    QUOTE_DECIMALS_FIELD_NUMBER: _ClassVar[int]
+    base: str
+    quote: str
+    fee_mode: FeeMode
+    max_fee: int
+    fee_account: int
+    base_decimals: int
+    quote_decimals: int
+    def __init__(self, base: _Optional[str] = ..., quote: _Optional[str] = ..., fee_mode: _Optional[_Union[FeeMode, str]] = ..., max_fee: _Optional[int] = ..., fee_account: _Optional[int] = ..., base_decimals: _Optional[int] = ..., quote_decimals: _Optional[int] = ...) -> None: ...
+
+class AddAssetRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "decimals")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    DECIMALS_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    symbol: str
+    decimals: int
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., decimals: _Optional[int] = ...) -> None: ...
+
+class SetAssetsRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "assets")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    symbol: str
+    assets: InstrumentAssets
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ...) -> None: ...
+
+class AssetsChangeResponse(_message.Message):
+    __slots__ = ("sequence", "status", "reason", "text")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    status: _machine_pb2.SessionStatus
+    reason: str
+    text: str
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
+
+class Funding(_message.Message):
+    __slots__ = ("kind", "source", "number", "account", "asset", "amount", "to_account")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    AMOUNT_FIELD_NUMBER: _ClassVar[int]
+    TO_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    kind: FundingKind
+    source: str
+    number: int
+    account: int
+    asset: str
+    amount: str
+    to_account: int
+    def __init__(self, kind: _Optional[_Union[FundingKind, str]] = ..., source: _Optional[str] = ..., number: _Optional[int] = ..., account: _Optional[int] = ..., asset: _Optional[str] = ..., amount: _Optional[str] = ..., to_account: _Optional[int] = ...) -> None: ...
+
+class FundRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "fundings")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    FUNDINGS_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    fundings: _containers.RepeatedCompositeFieldContainer[Funding]
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., fundings: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ...) -> None: ...
+
+class FundingOutcome(_message.Message):
+    __slots__ = ("source", "number", "reason", "text", "repeated")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    number: int
+    reason: str
+    text: str
+    repeated: bool
+    def __init__(self, source: _Optional[str] = ..., number: _Optional[int] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ..., repeated: _Optional[bool] = ...) -> None: ...
+
+class FundResponse(_message.Message):
+    __slots__ = ("sequence", "status", "outcomes")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    status: _machine_pb2.SessionStatus
+    outcomes: _containers.RepeatedCompositeFieldContainer[FundingOutcome]
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., outcomes: _Optional[_Iterable[_Union[FundingOutcome, _Mapping]]] = ...) -> None: ...
+
+class BustRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "trade_id", "covering_account")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    COVERING_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    trade_id: int
+    covering_account: int
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., trade_id: _Optional[int] = ..., covering_account: _Optional[int] = ...) -> None: ...
+
+class BustResponse(_message.Message):
+    __slots__ = ("sequence", "status", "reason", "text")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    status: _machine_pb2.SessionStatus
+    reason: str
+    text: str
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
+
+class AssetsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class AssetsResponse(_message.Message):
+    __slots__ = ("assets", "index")
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    assets: _containers.RepeatedCompositeFieldContainer[Asset]
+    index: int
+    def __init__(self, assets: _Optional[_Iterable[_Union[Asset, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+
+class Balance(_message.Message):
+    __slots__ = ("account", "asset", "free", "locked")
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    FREE_FIELD_NUMBER: _ClassVar[int]
+    LOCKED_FIELD_NUMBER: _ClassVar[int]
+    account: int
+    asset: str
+    free: str
+    locked: str
+    def __init__(self, account: _Optional[int] = ..., asset: _Optional[str] = ..., free: _Optional[str] = ..., locked: _Optional[str] = ...) -> None: ...
+
+class AllBalancesRequest(_message.Message):
+    __slots__ = ("first_account", "asset")
+    FIRST_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    first_account: int
+    asset: str
+    def __init__(self, first_account: _Optional[int] = ..., asset: _Optional[str] = ...) -> None: ...
+
+class BalancesResponse(_message.Message):
+    __slots__ = ("balances", "index", "sequence", "next_account")
+    BALANCES_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    balances: _containers.RepeatedCompositeFieldContainer[Balance]
+    index: int
+    sequence: int
+    next_account: int
+    def __init__(self, balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., index: _Optional[int] = ..., sequence: _Optional[int] = ..., next_account: _Optional[int] = ...) -> None: ...
+
+class FundingStatusRequest(_message.Message):
+    __slots__ = ("source",)
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    def __init__(self, source: _Optional[str] = ...) -> None: ...
+
+class FundingStatusResponse(_message.Message):
+    __slots__ = ("totals", "next_numbers", "withdrawals", "index")
+    class TotalsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class NextNumbersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    TOTALS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    WITHDRAWALS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    totals: _containers.ScalarMap[str, str]
+    next_numbers: _containers.ScalarMap[str, int]
+    withdrawals: _containers.RepeatedCompositeFieldContainer[Funding]
+    index: int
+    def __init__(self, totals: _Optional[_Mapping[str, str]] = ..., next_numbers: _Optional[_Mapping[str, int]] = ..., withdrawals: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...

@@ -86,6 +86,26 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.ChangeGatewaySessionsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.ChangeGatewaySessionsResponse.FromString,
                 _registered_method=True)
+        self.AddAsset = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/AddAsset',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddAssetRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
+                _registered_method=True)
+        self.SetAssets = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/SetAssets',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetAssetsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
+                _registered_method=True)
+        self.Fund = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/Fund',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+                _registered_method=True)
+        self.Bust = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/Bust',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.BustResponse.FromString,
+                _registered_method=True)
 
 
 class OrderEntryServicer:
@@ -164,6 +184,34 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AddAsset(self, request, context):
+        """The rest needs feature level x.7; see docs/money.md. To add an asset again with the same decimals does nothing.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetAssets(self, request, context):
+        """From then on, orders in an instrument need funds, and its trades move them.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Fund(self, request, context):
+        """Deposits, transfers and withdrawals, in one log entry.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Bust(self, request, context):
+        """Books the opposite of a trade, fees included, once.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_OrderEntryServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -216,6 +264,26 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     servicer.ChangeGatewaySessions,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.ChangeGatewaySessionsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.ChangeGatewaySessionsResponse.SerializeToString,
+            ),
+            'AddAsset': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddAsset,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddAssetRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.SerializeToString,
+            ),
+            'SetAssets': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetAssets,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetAssetsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.SerializeToString,
+            ),
+            'Fund': grpc.unary_unary_rpc_method_handler(
+                    servicer.Fund,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
+            ),
+            'Bust': grpc.unary_unary_rpc_method_handler(
+                    servicer.Bust,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.BustResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -500,6 +568,114 @@ class OrderEntry:
             metadata,
             _registered_method=True)
 
+    @staticmethod
+    def AddAsset(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/AddAsset',
+            matchengine_dot_v1_dot_exchange__pb2.AddAssetRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetAssets(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/SetAssets',
+            matchengine_dot_v1_dot_exchange__pb2.SetAssetsRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Fund(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/Fund',
+            matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Bust(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/Bust',
+            matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.BustResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
 
 class MarketDataStub:
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
@@ -560,6 +736,26 @@ class MarketDataStub:
                 '/matchengine.v1.MarketData/Totals',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.FromString,
+                _registered_method=True)
+        self.Assets = channel.unary_unary(
+                '/matchengine.v1.MarketData/Assets',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsResponse.FromString,
+                _registered_method=True)
+        self.Balances = channel.unary_unary(
+                '/matchengine.v1.MarketData/Balances',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AccountRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.FromString,
+                _registered_method=True)
+        self.AllBalances = channel.unary_unary(
+                '/matchengine.v1.MarketData/AllBalances',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AllBalancesRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.FromString,
+                _registered_method=True)
+        self.FundingStatus = channel.unary_unary(
+                '/matchengine.v1.MarketData/FundingStatus',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.FromString,
                 _registered_method=True)
 
 
@@ -633,6 +829,34 @@ class MarketDataServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Assets(self, request, context):
+        """All assets, without their totals.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Balances(self, request, context):
+        """What an account owns.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AllBalances(self, request, context):
+        """What all accounts own, page by page.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FundingStatus(self, request, context):
+        """The totals of assets, the next numbers of sources, and open withdrawals.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MarketDataServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -685,6 +909,26 @@ def add_MarketDataServicer_to_server(servicer, server):
                     servicer.Totals,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.SerializeToString,
+            ),
+            'Assets': grpc.unary_unary_rpc_method_handler(
+                    servicer.Assets,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsResponse.SerializeToString,
+            ),
+            'Balances': grpc.unary_unary_rpc_method_handler(
+                    servicer.Balances,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AccountRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.SerializeToString,
+            ),
+            'AllBalances': grpc.unary_unary_rpc_method_handler(
+                    servicer.AllBalances,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AllBalancesRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.SerializeToString,
+            ),
+            'FundingStatus': grpc.unary_unary_rpc_method_handler(
+                    servicer.FundingStatus,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -958,6 +1202,114 @@ class MarketData:
             '/matchengine.v1.MarketData/Totals',
             matchengine_dot_v1_dot_exchange__pb2.TotalsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.TotalsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Assets(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/Assets',
+            matchengine_dot_v1_dot_exchange__pb2.AssetsRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AssetsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Balances(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/Balances',
+            matchengine_dot_v1_dot_exchange__pb2.AccountRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AllBalances(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/AllBalances',
+            matchengine_dot_v1_dot_exchange__pb2.AllBalancesRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.BalancesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FundingStatus(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/FundingStatus',
+            matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import compress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -120,6 +120,13 @@ class ReportRow(msgspec.Struct, gc=False):
     floating: bool = False
     partner: int = 0
     waiting: bool = False
+    take_profit: bool = False
+    activation_price: str = ""
+    by_amount: bool = False
+    fee_asset: str = ""
+    text: str = ""
+    balances: Sequence[pb.Balance] = ()
+    change: pb.BalanceChange | None = None
 
     def message(self) -> pb.Report:
         """The same as a message."""

@@ -39,6 +39,12 @@ class OrderTerms(TypedDict, total=False):
     self_trade: pb.SelfTrade
     #: The ``cl_ord_id`` of an open order: one of the two cancels the other.
     partner: int | str
+    #: Whether the order waits until the price has moved in its favour to ``stop_price``.
+    take_profit: bool
+    #: From which price on a ``trail`` follows.
+    activation_price: str
+    #: In the place of the quantity of a market order: the notional for which it trades at most.
+    amount: str
 
 
 class RuleArguments(TypedDict, total=False):
@@ -62,6 +68,7 @@ class RuleArguments(TypedDict, total=False):
     auction_time: int
     #: Whether fills are booked in the accounts' positions, and the fees in millionths of the amount.
     positions: bool
+    #: Below 0 a rebate, in an instrument whose fees are paid in its quote asset.
     maker_fee: int
     taker_fee: int
     pro_rata: bool
@@ -143,6 +150,17 @@ def decimal_text(field: str, value: object) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a decimal string such as '99.95'")
     return value
+
+
+def whole_number(field: str, value: Any, bits: int = 32) -> int:
+    """A number that a field of a message can hold; protobuf's own errors name no field."""
+    try:
+        number = operator.index(value)
+    except TypeError:
+        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a whole number") from None
+    if not 0 <= number < 2**bits:
+        raise ValueError(f"{field}: {number} is not from 0 to {2**bits - 1}")
+    return number
 
 
 def time_ns(field: str, time: Time) -> int:

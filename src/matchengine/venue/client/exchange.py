@@ -7,12 +7,12 @@ import logging
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias, Unpack
+from typing import Any, Final, Literal, TypeAlias, Unpack
 
 import grpc
 
 from matchengine import compat
-from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
+from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
@@ -20,6 +20,7 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import (
     LimitArguments,
     LimitsChange,
@@ -27,6 +28,7 @@ from matchengine.venue.client.arguments import (
     RuleArguments,
     decimal_text,
     set_client_id,
+    whole_number,
 )
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
@@ -61,16 +63,22 @@ MAX_TYPED_BYTES: Final = 2048
 #: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
 GATEWAY_UNREAD_BYTES: Final = 128 * 1024
 
+#: In one request.
+MAX_FUNDINGS: Final = 1000
+
 BUY: Final = pb.SIDE_BUY
 SELL: Final = pb.SIDE_SELL
 
-#: Good till cancel, immediate or cancel, fill or kill, until midnight (UTC).
+#: Good till cancel, immediate or cancel, fill or kill, until the trading day ends.
 GTC: Final = pb.TIME_IN_FORCE_GTC
 IOC: Final = pb.TIME_IN_FORCE_IOC
 FOK: Final = pb.TIME_IN_FORCE_FOK
 DAY: Final = pb.TIME_IN_FORCE_DAY
 
-_DECIMAL_TERMS: Final = ("stop_price", "trail", "peg_offset", "display_quantity", "min_quantity")
+_DECIMAL_TERMS: Final = frozenset(
+    {"stop_price", "trail", "peg_offset", "display_quantity", "min_quantity", "activation_price", "amount"}
+)
+_FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
 
 
 class OrderWire:
@@ -255,7 +263,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self,
         symbol: str,
         side: pb.Side,
-        quantity: str,
+        quantity: str = "",
         *,
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce | None = None,
@@ -263,7 +271,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     ) -> list[pb.Report]:
         """A market order, whose remainder is cancelled; with a ``stop_price``, one that waits for it.
 
-        The default ``time_in_force`` is GTC for one that waits, and IOC for others.
+        It has a ``quantity`` or an ``amount``.  The default ``time_in_force`` is GTC for one with a stop price, and IOC
+        for others.  With any other than IOC and FOK, it takes part in an auction.
         """
         if time_in_force is None:
             time_in_force = GTC if terms.get("stop_price") or terms.get("trail") else IOC
@@ -346,9 +355,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         lose_place: bool = False,
         post_only: bool = False,
         self_trade: pb.SelfTrade = pb.SELF_TRADE_ALLOWED,
+        stop_price: str = "",
     ) -> list[pb.Report]:
-        """Change price, quantity or both of an open order; see ``ReplaceOrder`` in the protocol for the flags."""
+        """Change price, quantity or stop price of an open order; see ``ReplaceOrder`` in the protocol for the flags."""
         change = pb.ReplaceOrder(
+            stop_price=decimal_text("stop_price", stop_price),
             price=decimal_text("price", price),
             quantity=decimal_text("quantity", quantity),
             quantity_is_leaves=quantity_is_leaves,
@@ -450,6 +461,104 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         response = await self._alone("ChangeGatewaySessions", request, "sessions of gateways may still change")
         return list(response.sessions)
 
+    # --- money -----------------------------------------------------------------------------
+
+    async def add_asset(self, symbol: str, decimals: int) -> None:
+        """Create an asset with 0 to 18 decimals; to do so again does no harm.  RefusedError for what is not valid."""
+        request = pb.AddAssetRequest(symbol=symbol, decimals=whole_number("decimals", decimals))
+        _require_done(await self._alone("AddAsset", request, f"the asset {symbol} may still be added"))
+
+    async def set_assets(
+        self,
+        symbol: str,
+        base: str,
+        quote: str,
+        *,
+        fee_account: int = 0,
+        fee_mode: Literal["quote", "received"] = "quote",
+        max_fee: int = 0,
+    ) -> None:
+        """Let orders in an instrument need funds, and its trades move ``base`` against ``quote``.
+
+        Fees go to ``fee_account``.  They are paid in the quote asset, at rates of up to ``max_fee`` millionths, or out
+        of what is received.  RefusedError for what is not valid, and while orders are open.
+        """
+        if fee_mode not in _FEE_MODES:
+            raise ValueError(f"fee_mode: {fee_mode!r} is neither 'quote' nor 'received'")
+        assets = pb.InstrumentAssets(
+            base=base,
+            quote=quote,
+            fee_mode=_FEE_MODES[fee_mode],
+            max_fee=whole_number("max_fee", max_fee),
+            fee_account=whole_number("fee_account", fee_account),
+        )
+        request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
+        _require_done(await self._alone("SetAssets", request, f"the assets of {symbol} may still be set"))
+
+    async def deposit(
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Credit an account; FundingError if the exchange refuses that.
+
+        With a ``source`` and the ``number`` of this instruction among those of the source, from 1, it is executed once
+        however often any program sends it.  Without them, each call is executed once, also across a failover, but must
+        not be repeated after an UnknownOutcomeError.
+        """
+        return await self._fund_one(fundings.deposit(account, asset, amount, source=source, number=number))
+
+    async def transfer(
+        self, account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Move free funds to another account.  Otherwise as :meth:`deposit`."""
+        return await self._fund_one(fundings.transfer(account, to_account, asset, amount, source=source, number=number))
+
+    async def withdraw(
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Lock free funds until the withdrawal is posted or voided.  Otherwise as :meth:`deposit`."""
+        return await self._fund_one(fundings.withdraw(account, asset, amount, source=source, number=number))
+
+    async def post_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
+        """Take the funds of the withdrawal with this source and number out of the exchange."""
+        return await self._fund_one(fundings.post_withdrawal(source, number))
+
+    async def void_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
+        """Free the funds of the withdrawal with this source and number again."""
+        return await self._fund_one(fundings.void_withdrawal(source, number))
+
+    async def fund(self, instructions: Iterable[pb.Funding]) -> list[pb.FundingOutcome]:
+        """Execute any number of instructions that ``matchengine.fundings`` makes, in order, each once.
+
+        A thousand take one round trip.  If the exchange refuses some, it still executes the others, and FundingError
+        has all outcomes.  RefusedError names one that is not valid; none of its thousand is executed then.
+        """
+        waiting = list(instructions)
+        outcomes: list[pb.FundingOutcome] = []
+        for start in range(0, len(waiting), MAX_FUNDINGS):
+            request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
+            try:
+                outcomes += (await self._alone("Fund", request, _doubt_about(request))).outcomes
+            except RefusedError as error:
+                if not start:
+                    raise
+                raise type(error)(f"{error} (counted from {start}; those before were executed)") from None
+        if any(each.reason for each in outcomes):
+            raise FundingError(outcomes)
+        return outcomes
+
+    async def _fund_one(self, instruction: pb.Funding) -> pb.FundingOutcome:
+        return (await self.fund([instruction]))[0]
+
+    async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
+        """Book the opposite of a trade, fees included.  Orders and the last price stay as they are.
+
+        RefusedError if it is busted already, or if a party cannot pay and no ``covering_account`` does.
+        """
+        request = pb.BustRequest(trade_id=whole_number("trade_id", trade_id, bits=64))
+        if covering_account is not None:
+            request.covering_account = whole_number("covering_account", covering_account)
+        _require_done(await self._alone("Bust", request, f"trade {trade_id} may still be busted"))
+
     async def _alone(self, method: str, request: Any, doubt: str) -> Any:
         """The response to a command that is not part of the stream.
 
@@ -472,6 +581,17 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
                 return await self.session.alone(call)
         except TimeoutError:
             raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {doubt}") from None
+
+
+def _doubt_about(request: pb.FundRequest) -> str:
+    if all(each.source for each in request.fundings):
+        return "the money may still move; send the same sources and numbers again to learn whether it has"
+    return "the money may still move; without a source and a number, to send this again may move it twice"
+
+
+def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
+    if response.reason:
+        raise RefusedError(f"{response.reason}: {response.text}")
 
 
 def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:

@@ -212,6 +212,37 @@ class ExchangeReader:
         request = pb.GrantsRequest(trader=trader)
         return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
 
+    async def assets(self) -> list[pb.Asset]:
+        """All assets, with their decimals."""
+        found = await self._reads.read(lambda stub: stub.Assets(pb.AssetsRequest(), timeout=ATTEMPT_S))
+        return list(found.assets)
+
+    async def balances(self) -> pb.BalancesResponse:
+        """What the account owns, free and locked; :meth:`reports` behind its ``sequence`` have every change."""
+        request = pb.AccountRequest(account=self.account, trader=self.trader)
+        return await self._reads.read(lambda stub: stub.Balances(request, timeout=ATTEMPT_S))
+
+    async def all_balances(self, asset: str = "") -> AsyncGenerator[pb.Balance]:
+        """What all accounts own, of all assets or of one.  With certificates, only funders and administrators may ask.
+
+        They are read in pages, between which money may move.
+        """
+        request = pb.AllBalancesRequest(asset=asset)
+        while True:
+            page: pb.BalancesResponse = await self._reads.read(
+                lambda stub: stub.AllBalances(request, timeout=ATTEMPT_S)
+            )
+            for balance in page.balances:
+                yield balance
+            if not page.HasField("next_account"):
+                return
+            request.first_account = page.next_account
+
+    async def funding_status(self, source: str = "") -> pb.FundingStatusResponse:
+        """The ``totals`` of assets, and the ``next_numbers`` and open ``withdrawals`` of all sources or of one."""
+        request = pb.FundingStatusRequest(source=source)
+        return await self._reads.read(lambda stub: stub.FundingStatus(request, timeout=ATTEMPT_S))
+
     # --- the journal -----------------------------------------------------------------------
 
     async def past_reports(self, **query: Unpack[ReportArguments]) -> journal_pb2.ReportPage:
