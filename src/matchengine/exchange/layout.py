@@ -15,6 +15,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
               | texts as in kind 4; from level 4 on; the answer is of kind 1
     kind 8  : body = count times (u16 records | u8 length | name), the traders for whom a gateway sends the next command
               records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
+    kinds 9 to 12: an asset, the assets of an instrument, count requests of funding, and a bust, as
+              :mod:`matchengine.exchange.money_codec` has them; from level 7 on; the answer is of the same kind
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
@@ -45,6 +47,11 @@ KIND_GRANTS: Final = 5
 KIND_SESSIONS: Final = 6
 KIND_SESSION_ORDERS: Final = 7
 KIND_TRADERS: Final = 8
+KIND_ASSET: Final = 9
+KIND_INSTRUMENT_ASSETS: Final = 10
+KIND_FUNDING: Final = 11
+KIND_BUST: Final = 12
+MONEY_KINDS: Final = range(KIND_ASSET, KIND_BUST + 1)
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -86,6 +86,14 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     quote_fees: int = 0
 
 
+class Asset(msgspec.Struct, frozen=True, gc=False):
+    """Something that accounts can have; its smallest unit is 10^-decimals."""
+
+    number: int
+    symbol: str
+    decimals: int
+
+
 class Balance(msgspec.Struct, frozen=True, gc=False):
     """What an account has of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
 

@@ -326,10 +326,10 @@ class MovementKind(IntEnum):
     WITHDRAWAL_POSTED = 4
     WITHDRAWAL_VOIDED = 5
     FEE = 6
+    #: No report names it, nor TRADE: a fill and the report of its bust have a settlement instead.
     BUST = 7
     #: Another account pays what a party of a busted trade cannot give back.
     COVER = 8
-    #: No report names it: a fill has a settlement instead.
     TRADE = 9
 
 
@@ -421,6 +421,32 @@ class Reason(IntEnum):
     # balances
     INSUFFICIENT_FUNDS = 68
     NO_LIQUIDITY = 69
+    # assets
+    UNKNOWN_ASSET = 70
+    DUPLICATE_ASSET = 71
+    INVALID_ASSET = 72
+    TOO_MANY_ASSETS = 73
+    #: An instrument keeps its base and its quote asset.
+    ASSETS_ARE_FIXED = 74
+    # funding
+    INVALID_AMOUNT = 75
+    SAME_ACCOUNT = 76
+    #: All accounts together would have MAX_AMOUNT_UNITS of the asset.
+    TOTAL_OUT_OF_LIMITS = 77
+    TOO_MANY_SOURCES = 78
+    NUMBER_SKIPPED = 79
+    #: The number was used for another request.
+    NUMBER_REUSED = 80
+    #: The number was used so long ago that the outcome is not known any more.
+    DONE_BEFORE = 81
+    TOO_MANY_WITHDRAWALS = 82
+    UNKNOWN_WITHDRAWAL = 83
+    #: It was posted and cannot be voided, or the other way round.
+    WITHDRAWAL_ENDED = 84
+    # busts
+    INVALID_TRADE = 85
+    ALREADY_BUSTED = 86
+    TOO_MANY_BUSTS = 87
 
 
 #: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.

@@ -1,0 +1,226 @@
+"""Packs and unpacks the batches about assets, funding and busts, and their answers; docs/layout.md has the bytes.
+
+Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field, and bytes that do not have
+the layout, raise ValueError.  Whether a request is valid is for the exchange to say.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, BATCH_HEADER_BYTES, answer_header, pack_batch_header
+from matchengine.exchange.full_reports import FullReport, pack_amount, unpack_amount, unpack_full_reports
+from matchengine.exchange.layout import (
+    KIND_ASSET,
+    KIND_BUST,
+    KIND_FUNDING,
+    KIND_INSTRUMENT_ASSETS,
+    MAX_BATCH_BYTES,
+    MONEY_KINDS,
+)
+from matchengine.exchange.types import MovementKind
+
+#: The symbol of an asset, and the name of a source: the same text in every log, URL and FIX message.
+MAX_NAME_BYTES: Final = 16
+_NAME: Final = re.compile(rf"[!-~]{{1,{MAX_NAME_BYTES}}}")
+
+#: symbol, decimals
+ASSET: Final = struct.Struct("<16sB")
+#: instrument, base, quote, fee account, highest fee, is_fee_received
+NAMING: Final = struct.Struct("<IIIIIB")
+#: kind, asset, account, other account, number, amount, source
+REQUEST: Final = struct.Struct("<B3xIIIQ16s16s")
+#: has a covering account, that account
+_COVER: Final = struct.Struct("<B3xI")
+#: reason, is_repeat, account, asset, number, amount, available
+OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
+
+MAX_REQUESTS: Final = (MAX_BATCH_BYTES - BATCH_HEADER_BYTES) // REQUEST.size
+
+
+def is_name(name: str) -> bool:
+    """Whether it can be that of an asset or a source: 1 to 16 characters of printable ASCII, without spaces."""
+    return _NAME.fullmatch(name) is not None
+
+
+def pack_name(field: str, name: str) -> bytes:
+    """The 16 bytes of the name of an asset or a source; ``field`` is for the error."""
+    if not is_name(name):
+        raise ValueError(f"{field}: {name!r} is not 1 to {MAX_NAME_BYTES} printable ASCII characters without spaces")
+    return name.encode().ljust(MAX_NAME_BYTES, b"\0")
+
+
+def unpack_name(packed: bytes) -> str:
+    """The name in these bytes."""
+    name = packed.rstrip(b"\0").decode("latin-1")
+    if not is_name(name):
+        raise ValueError(f"{name!r} is not the name of an asset or a source")
+    return name
+
+
+def _check_numbers(bits: int, **numbers: int) -> None:
+    for field, value in numbers.items():
+        if not 0 <= value < 1 << bits:
+            raise ValueError(f"{field}: {value!r} is not a whole number from 0 to {(1 << bits) - 1}")
+
+
+def _unpack(layout: struct.Struct, record: bytes) -> tuple[Any, ...]:
+    if len(record) != layout.size:
+        raise ValueError(f"batch: {len(record)} bytes are not a record of {layout.size}")
+    return layout.unpack(record)
+
+
+# --- assets --------------------------------------------------------------------------------
+
+
+def pack_asset(symbol: str, decimals: int) -> bytes:
+    """The batch that adds an asset.  The ``number`` of its outcome is the asset's."""
+    _check_numbers(8, decimals=decimals)
+    return pack_batch_header(KIND_ASSET, 1) + ASSET.pack(pack_name("symbol", symbol), decimals)
+
+
+def unpack_asset(body: bytes) -> tuple[str, int]:
+    """The arguments of :func:`pack_asset`, from what follows the header."""
+    symbol, decimals = _unpack(ASSET, body)
+    return unpack_name(symbol), decimals
+
+
+class AssetNaming(msgspec.Struct, frozen=True, gc=False):
+    """The assets that an instrument shall have, as in :class:`~.queries.InstrumentAssets`; all by their numbers."""
+
+    instrument: int
+    base: int
+    quote: int
+    fee_account: int
+    max_fee: int = 0
+    is_fee_received: bool = False
+
+
+def pack_naming(naming: AssetNaming) -> bytes:
+    """The batch that names the assets of an instrument, or changes how its fees are paid."""
+    _check_numbers(32, **msgspec.structs.asdict(naming))
+    return pack_batch_header(KIND_INSTRUMENT_ASSETS, 1) + NAMING.pack(*msgspec.structs.astuple(naming))
+
+
+def unpack_naming(body: bytes) -> AssetNaming:
+    """The argument of :func:`pack_naming`, from what follows the header."""
+    instrument, base, quote, fee_account, max_fee, is_fee_received = _unpack(NAMING, body)
+    return AssetNaming(instrument, base, quote, fee_account, max_fee, bool(is_fee_received))
+
+
+# --- funding -------------------------------------------------------------------------------
+
+
+class FundingRequest(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """A deposit, a transfer to ``other_account``, or a step of a withdrawal; ``kind`` is a :class:`MovementKind`.
+
+    ``number`` is the next one of ``source``, from 1 on; 0 takes whichever that is.  WITHDRAWAL_POSTED and
+    WITHDRAWAL_VOIDED have the source and the number of the reservation, and nothing else.
+    """
+
+    kind: int
+    source: str
+    number: int = 0
+    account: int = 0
+    asset: int = 0
+    amount: int = 0
+    other_account: int = 0
+
+    def pack(self) -> bytes:
+        """Its record."""
+        _check_kind(self.kind)
+        _check_numbers(32, account=self.account, asset=self.asset, other_account=self.other_account)
+        _check_numbers(64, number=self.number)
+        _check_numbers(127, amount=self.amount)
+        amount, source = pack_amount(self.amount), pack_name("source", self.source)
+        return REQUEST.pack(self.kind, self.asset, self.account, self.other_account, self.number, amount, source)
+
+
+def _check_kind(kind: int) -> None:
+    if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
+        raise ValueError(f"kind: {kind} is not that of a deposit, a transfer or a step of a withdrawal")
+
+
+def pack_funding(requests: Sequence[FundingRequest]) -> bytes:
+    """The batch of requests, each of which is executed by itself, and has an outcome."""
+    if len(requests) > MAX_REQUESTS:
+        raise ValueError(f"requests: {len(requests)} are more than the {MAX_REQUESTS} of a batch")
+    return pack_batch_header(KIND_FUNDING, len(requests)) + b"".join(each.pack() for each in requests)
+
+
+def unpack_request(record: bytes) -> FundingRequest:
+    """The request with this record."""
+    kind, asset, account, other_account, number, packed, source = _unpack(REQUEST, record)
+    amount = unpack_amount(packed)
+    _check_kind(kind)
+    _check_numbers(127, amount=amount)
+    return FundingRequest(kind, unpack_name(source), number, account, asset, amount, other_account)
+
+
+def unpack_funding(body: bytes) -> list[FundingRequest]:
+    """The argument of :func:`pack_funding`, from what follows the header."""
+    return [unpack_request(body[at : at + REQUEST.size]) for at in range(0, len(body), REQUEST.size)]
+
+
+# --- busts ---------------------------------------------------------------------------------
+
+
+def pack_bust(fills: Sequence[FullReport], cover: int | None = None) -> bytes:
+    """The batch that busts a trade: ``fills`` are its two full reports, as the journal has them.
+
+    The account ``cover`` pays what a party or the fee account cannot.
+    """
+    _check_numbers(32, cover=cover or 0)
+    head = pack_batch_header(KIND_BUST, 1) + _COVER.pack(cover is not None, cover or 0)
+    return head + b"".join(fill.pack() for fill in fills)
+
+
+def unpack_bust(body: bytes) -> tuple[list[FullReport], int | None]:
+    """The arguments of :func:`pack_bust`, from what follows the header."""
+    has_cover, cover = _unpack(_COVER, body[: _COVER.size])
+    return list(unpack_full_reports(body[_COVER.size :])), cover if has_cover else None
+
+
+# --- answers -------------------------------------------------------------------------------
+
+
+class Outcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """What has become of a request; ``reason`` is 0, or the :class:`~.types.Reason` of a refusal.
+
+    ``number`` is that of the asset, the instrument, the request or the trade; with NUMBER_SKIPPED, the one that the
+    source has to use next.  ``is_repeat`` says that this is the outcome of an earlier time, and nothing has changed.
+    ``account``, ``asset`` and ``amount`` are those of a request of funding, also of a withdrawal that it ends.  With
+    INSUFFICIENT_FUNDS, also for a bust, the account needs that amount, and has ``available`` free.
+    """
+
+    reason: int
+    number: int = 0
+    account: int = 0
+    asset: int = 0
+    amount: int = 0
+    available: int = 0
+    is_repeat: bool = False
+
+    def pack(self) -> bytes:
+        """Its record."""
+        amounts = pack_amount(self.amount), pack_amount(self.available)
+        return OUTCOME.pack(self.reason, self.is_repeat, self.account, self.asset, self.number, *amounts)
+
+
+def unpack_outcome(record: bytes) -> Outcome:
+    """The outcome with this record."""
+    reason, is_repeat, account, asset, number, amount, available = _unpack(OUTCOME, record)
+    return Outcome(reason, number, account, asset, unpack_amount(amount), unpack_amount(available), bool(is_repeat))
+
+
+def unpack_outcomes(answer: bytes) -> list[Outcome]:
+    """Those of a whole answer, one for each request; ValueError if the batch was refused as malformed."""
+    if (kind := answer_header(answer).kind) not in MONEY_KINDS:
+        raise ValueError(f"answer: kind {kind} has no outcomes; the batch is malformed, or needs a higher level")
+    starts = range(ANSWER_HEADER_BYTES, len(answer), OUTCOME.size)
+    return [unpack_outcome(answer[at : at + OUTCOME.size]) for at in starts]

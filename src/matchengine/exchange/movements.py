@@ -1,0 +1,92 @@
+"""The movements of assets that a full report tells of: the rows of feeds, statements, exports and the audit.
+
+Rules of this file.  The amounts of an account's rows in an asset add up to its free and locked.  Those of all rows with
+one trade id add up to 0 in each asset, and so do the two of a transfer.  Deposits and posted withdrawals have their
+source as the other side.  Holds of orders are no movements: they change only what of a balance is free.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart
+from matchengine.exchange.types import ExecType, MovementKind
+
+_BETWEEN_ACCOUNTS: Final = (MovementKind.TRANSFER, MovementKind.FEE, MovementKind.COVER)
+#: By what the amount of a report is multiplied for the ``amount`` and the ``reserved`` of its row.
+_WITHDRAWALS: Final[dict[int, tuple[int, int]]] = {
+    MovementKind.WITHDRAWAL_RESERVED: (0, -1),
+    MovementKind.WITHDRAWAL_POSTED: (1, 1),
+    MovementKind.WITHDRAWAL_VOIDED: (0, -1),
+}
+
+
+class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """One change of one balance, in the asset's smallest unit; ``kind`` is a :class:`~.types.MovementKind`.
+
+    ``amount`` is the change of free and locked together, so it is 0 if a withdrawal is reserved or voided; ``reserved``
+    is the change of what withdrawals have locked.  ``free`` and ``locked`` are the balance behind the row.  The next
+    six fields are the report's.  ``source`` and ``number`` name a deposit, a transfer or a withdrawal.
+    """
+
+    account: int
+    asset: int
+    kind: int
+    amount: int
+    free: int
+    locked: int
+    sequence: int
+    index: int
+    exchange_time: int
+    instrument: int
+    order_id: int
+    trade_id: int
+    reserved: int = 0
+    other_account: int | None = None
+    source: str = ""
+    number: int = 0
+
+
+def movements(report: FullReport) -> list[Movement]:
+    """The rows of a report, in their order; most reports have none.
+
+    A fill and the report of a bust have one for what was paid, one for what was received, and one for a fee that is
+    not 0.  A report of the type MOVEMENT has one.
+    """
+    if report.balance is not None and report.settlement is not None:
+        return _settled(report, report.balance, report.settlement)
+    if report.balance is not None and report.movement is not None:
+        return [_moved(report, report.balance, report.movement)]
+    return []
+
+
+def _references(report: FullReport) -> tuple[int, int, int, int, int, int]:
+    return report.sequence, report.index, report.exchange_time, report.instrument, report.order_id, report.trade_id
+
+
+def _moved(report: FullReport, balance: BalancePart, moved: MovementPart) -> Movement:
+    amount, reserved = (factor * moved.amount for factor in _WITHDRAWALS.get(moved.kind, (1, 0)))
+    other = moved.other_account if moved.kind in _BETWEEN_ACCOUNTS else None
+    return Movement(
+        report.account, balance.asset, moved.kind, amount, balance.free, balance.locked,
+        *_references(report), reserved, other, moved.source, moved.number,
+    )  # fmt: skip
+
+
+def _settled(report: FullReport, paying: BalancePart, settled: SettlementPart) -> list[Movement]:
+    is_bust = report.exec_type == ExecType.TRADE_CANCEL
+    kind = MovementKind.BUST if is_bust else MovementKind.TRADE
+    changes = [(paying.asset, kind, -settled.paid), (settled.received_asset, kind, settled.received)]
+    if settled.fee:
+        # A party of a bust may need its fee back in order to pay, and no row may have a balance below 0.
+        changes.insert(0 if is_bust and settled.fee < 0 else 2, (settled.fee_asset, MovementKind.FEE, -settled.fee))
+    # The report has the balances behind its last row.
+    behind = {paying.asset: (paying.free, paying.locked), settled.received_asset: (settled.free, settled.locked)}
+    rows, references = [], _references(report)
+    for asset, why, amount in reversed(changes):
+        free, locked = behind[asset]
+        rows.append(Movement(report.account, asset, why, amount, free, locked, *references))
+        behind[asset] = free - amount, locked
+    return rows[::-1]
