@@ -17,6 +17,10 @@ All numbers are little-endian.  A batch is one log entry's payload::
               records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
     kinds 9 to 12: an asset, the assets of an instrument, count requests of funding, and a bust, as
               :mod:`matchengine.exchange.money_codec` has them; from level 7 on; the answer is of the same kind
+    kind 13 : a change of a calendar, as :mod:`matchengine.exchange.calendars` has it; from level 7 on; the answer is
+              of kind 1
+    kind 14 : no body (count = 0): the exchange's time becomes the entry's stamp, also if that is earlier; from level 7
+              on; the answer is of kind 1
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
@@ -52,6 +56,8 @@ KIND_INSTRUMENT_ASSETS: Final = 10
 KIND_FUNDING: Final = 11
 KIND_BUST: Final = 12
 MONEY_KINDS: Final = range(KIND_ASSET, KIND_BUST + 1)
+KIND_CALENDAR: Final = 13
+KIND_TIME: Final = 14
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -1,7 +1,7 @@
 """The engine: a packed batch in, a packed answer out.
 
-It has all that is not about orders: headers, time, instruments, grants and the sessions of gateways.  The rest is in
-its :class:`~.books.Books`, which are the kernel or the reference book.
+It has all that is not about orders: headers, time, instruments, calendars, grants and the sessions of gateways.
+The rest is in its :class:`~.books.Books`, which are the kernel or the reference book.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final, NoReturn, TypeAlias, TypeVar, cast
 
 from matchengine.exchange import layout, levels
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
+from matchengine.exchange.calendars import NEVER, Calendars, Setting
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
@@ -26,6 +27,7 @@ from matchengine.exchange.codec import (
     pack_answer_header,
     pack_batch,
     pack_listed,
+    pack_setting,
 )
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.gateway_sessions import GatewaySessions, split_session_orders
@@ -65,6 +67,8 @@ except ImportError:
 _WORK: Final = 8192
 #: The work within which a batch of few orders is answered without steps.
 _LITTLE_WORK: Final = _WORK // 8
+#: Settings of calendars per step.
+_SETTINGS_AT_ONCE: Final = 64
 #: Price levels or orders that a query asks for at a time: no other thread can run during a call of the kernel.
 _PAGE: Final = 8192
 
@@ -106,6 +110,8 @@ class MatchingEngine:
         self.grants = Grants()
         #: Who speaks for the clients of gateways.
         self.gateway_sessions = GatewaySessions()
+        #: When instruments trade.
+        self.calendars = Calendars()
         #: How often this node has seen what is listed change, for those who follow instruments.
         self.listings = 0
         self._adopt(self._new_books(level))
@@ -117,6 +123,8 @@ class MatchingEngine:
     def _adopt(self, books: Books) -> None:
         self._books = books
         self._outcome = _outcome_of(())
+        #: What the engine itself has let the books do ahead of the batch under way.
+        self._ahead: list[BatchOutcome] = []
         #: Those that the reference book has counted before the kernel took over.
         self._earlier_reasons: Counter[int] = Counter()
         self._is_changing = self._must_change_over = False
@@ -128,7 +136,7 @@ class MatchingEngine:
 
     @property
     def time(self) -> int:
-        """Exchange time: the greatest stamp so far, in nanoseconds since the epoch (0: none yet)."""
+        """Exchange time: the greatest stamp since its last repair, in nanoseconds since the epoch (0: none yet)."""
         return self._time
 
     @property
@@ -139,7 +147,7 @@ class MatchingEngine:
     # --- batches -----------------------------------------------------------------------------
 
     def execute(self, batch: bytes, time_ns: int, index: int = 0) -> bytes:
-        """Execute one packed batch at the leader's stamp, in nanoseconds; time never goes back.
+        """Execute one packed batch at the leader's stamp, in nanoseconds; only a repair sets time back.
 
         :mod:`matchengine.exchange.layout` describes batch and answer.  Invalid bytes are answered with a rejection.
         Only a newer layout version raises an error, NewerLayoutError, and changes nothing.  ``index`` is that of the
@@ -173,7 +181,7 @@ class MatchingEngine:
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int = 0
     ) -> bytes | BatchExecution:
         """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`; the answer itself if it needs little work."""
-        if self._is_changing or self._must_change_over:
+        if self._is_changing or self._must_change_over or time_ns >= self.calendars.due:
             return self.begin(batch, time_ns, granted, index)
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
@@ -199,13 +207,22 @@ class MatchingEngine:
         # Leaders' clocks differ, and a new leader's may be behind.  A stamp may also exceed what a snapshot can hold.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
+        if self._time >= self.calendars.due:
+            yield from self._set_ahead(self.calendars.pass_time(self._time, self._phase), index)
         kind, count = _kind_and_count(batch)
+        if (kind, count, len(batch)) == (
+            layout.KIND_TIME,
+            0,
+            BATCH_HEADER_BYTES,
+        ) and self._level >= levels.TRADING_DAYS:
+            yield from self._turn_back(time_ns)
+            batch, kind = pack_batch(b""), layout.KIND_ORDERS
         if (orders := self._orders_in(batch, kind, count)) is not None:
             self._books.begin(orders, self._time, index)
             # Rules are set by operators, who may see all accounts.
             yield from self._match(granted, is_screened=kind != layout.KIND_RULES)
         else:
-            self._outcome = yield from self._administer(batch, kind, count, index)
+            self._conclude((yield from self._administer(batch, kind, count, index)))
             self._is_changing = False
             yield self._outcome.answer, self._outcome.answer
 
@@ -214,7 +231,7 @@ class MatchingEngine:
         books = self._books
         while not books.step(_WORK):
             yield None
-        self._outcome = books.finish()
+        self._conclude(books.finish())
         answer = reports = self._outcome.answer
         # The outcome stays until the next batch, and an answer may be large.
         self._outcome.answer = ()
@@ -227,6 +244,34 @@ class MatchingEngine:
             answer = (header + own[0], *filter(None, own[1:]))
         self._is_changing = False
         yield reports, answer
+
+    def _set_ahead(self, settings: Iterable[Setting], index: int) -> Generator[None, None, None]:
+        """Set rules ahead of the batch under way; their reports are among its notices."""
+        books = self._books
+        for place, (instrument, rule, value) in enumerate(settings, 1):
+            # Each by itself: the next one depends on the phase, and all notices have the position 0.
+            record = pack_setting(CommandType.SET_RULE, rule, value, instrument)
+            books.begin(pack_batch(record, layout.KIND_RULES), self._time, index)
+            while not books.step(_WORK):
+                yield
+            self._ahead.append(outcome := books.finish())
+            if not place % _SETTINGS_AT_ONCE or len(outcome.answer[0]) > ANSWER_HEADER_BYTES or outcome.answer[1:]:
+                yield
+
+    def _conclude(self, outcome: BatchOutcome) -> None:
+        """Keep the outcome of the batch, with what has come ahead of it."""
+        self._outcome = _joined(self._ahead, outcome, self._time) if self._ahead else outcome
+        self._ahead = []
+
+    def _turn_back(self, stamp: int) -> Iterator[None]:
+        """Repair an exchange time that is ahead of a stamp; 0 is none."""
+        if 0 < stamp < self._time:
+            by, self._time = self._time - stamp, stamp
+            self.calendars.turn_back()
+            yield from self._books.turn_back(stamp, by)
+
+    def _phase(self, instrument: int) -> int:
+        return self.rule(instrument, Rule.PHASE)
 
     def _orders_in(self, batch: bytes, kind: int, count: int) -> bytes | None:
         """The header and the command records of a batch, or None if it has none or is malformed."""
@@ -262,6 +307,12 @@ class MatchingEngine:
             sessions = self.gateway_sessions.execute(batch, count, self._level)
             if sessions is not None:
                 return self._answered(kind, sessions)
+        if kind == layout.KIND_CALENDAR and self._level >= levels.TRADING_DAYS:
+            settings = self.calendars.execute(batch, count, self._time, self._phase)
+            if isinstance(settings, Reason):
+                return self._refused(settings, index)
+            yield from self._set_ahead(settings, index)
+            return self._answered(layout.KIND_ORDERS, [])
         # An answer and not an error: the batch is in the log already, and every replica has to go on.
         return self._refused(Reason.MALFORMED_BATCH, index)
 
@@ -362,12 +413,14 @@ class MatchingEngine:
             return 0, Reason.ORDERS_ARE_OPEN
         if action == Listing.DELIST:
             self._books.delist(listed.number)
+            self.calendars.relist(listed.number, 0)
             return listed.number, Reason.NONE
         if len(self._table) == layout.MAX_INSTRUMENTS:
             return 0, Reason.TOO_MANY_INSTRUMENTS
         # Orders that are in flight still name the old number: they are rejected, and not taken for others.
         if not (yield from self._books.replace_instrument(listed.number, ratios(listed, wanted), self._time)):
             return 0, Reason.UNITS_DO_NOT_FIT
+        self.calendars.relist(listed.number, wanted.number)
         return self._table.define(definition, self.is_delisted)
 
     # --- the state as a whole ----------------------------------------------------------------
@@ -440,7 +493,8 @@ class MatchingEngine:
         _, last_order_id, last_trade_id = self._books.totals()
         head = encode_head(last_order_id, last_trade_id, self.instruments)
         grants = (self.grants.pack(),) if self._level >= levels.GRANTS else ()
-        return chain((head,), frozen.accounts(), grants, frozen.orders())
+        calendars = self.calendars.pack() if self._level >= levels.TRADING_DAYS else ()
+        return chain((head,), frozen.accounts(), grants, calendars, frozen.orders())
 
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`snapshot` needs for its copy."""
@@ -453,7 +507,7 @@ class MatchingEngine:
         books = self._new_books(reader.level)
         grants = _finish(_load(books, reader))
         self._table, self._time, self._level = reader.table, reader.time, reader.level
-        self.grants, self.gateway_sessions = grants, reader.gateway_sessions
+        self.grants, self.gateway_sessions, self.calendars = grants, reader.gateway_sessions, reader.calendars
         self._adopt(books)
         # Others may be listed now, so those who follow instruments have to look again.
         self.listings += 1
@@ -475,7 +529,8 @@ class MatchingEngine:
 
     def next_end(self) -> int:
         """When the next order ends, or something else comes about by time, in nanoseconds, or 0."""
-        return self._books.next_end()
+        first = min(self._books.next_end() or NEVER, self.calendars.due)
+        return 0 if first == NEVER else first
 
     # --- queries about an instrument, which raise KeyError for an unknown one ------------------
 
@@ -668,10 +723,31 @@ def _outcome_of(answer: _Chunks) -> BatchOutcome:
     return BatchOutcome(answer, (), (), (), [], [])
 
 
+def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> BatchOutcome:
+    """The outcome ``last``, with all reports of earlier ones at the beginning of its notices."""
+    every = (*ahead, last)
+    told = [*(each for outcome in ahead for each in (outcome.notices, outcome.answer)), last.notices]
+    reports = [chunk for each in told if each for chunk in (each[0][ANSWER_HEADER_BYTES:], *each[1:]) if chunk]
+    header = pack_answer_header(layout.KIND_ORDERS, sum(map(len, reports)) // REPORT_BYTES, time)
+    sequences: dict[int, tuple[int, int, int]] = {}
+    for outcome in every:
+        for instrument, before, now in outcome.sequences:
+            sequences[instrument] = instrument, sequences[instrument][1] if instrument in sequences else before, now
+    return BatchOutcome(
+        last.answer,
+        (header, *reports) if reports else (),
+        tuple(chunk for outcome in every for chunk in outcome.full_reports),
+        tuple(chunk for outcome in every for chunk in outcome.updates),
+        [change for outcome in every for change in outcome.phases],
+        [*sequences.values()],
+    )
+
+
 def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None, Grants]:
     """Fill new books in pieces, and return the grants, which lie in between; ValueError for what cannot be."""
     yield from books.load_accounts(reader)
     grants = reader.grants()
+    reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
     yield from books.load_orders(reader)
     reader.finish()
     for place, (account, count) in enumerate(reader.order_counts.items(), 1):

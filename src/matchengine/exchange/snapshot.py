@@ -7,7 +7,7 @@
     sessions   = u64 last epoch | u32 sessions of gateways
                  | (change that stores one, as in :mod:`matchengine.exchange.layout`)*, by name
     state      = u64 last order id | u64 last trade id | u32 instruments | definition* | sequences | rules | timers
-                 | limits | positions | client ids | grants | steps | unseen
+                 | limits | positions | client ids | grants | calendars | steps | unseen
                  | orders of each instrument | waiting stop orders of each instrument | endings
                  | trailing stops of each instrument
     definition = as in the body of a kind-2 batch
@@ -16,6 +16,7 @@
     rules      = u32 rules | (u32 instrument | u32 rule | i64 value)*, without those that are 0
     client ids = see :mod:`matchengine.exchange.client_ids`
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
+    calendars  = see :mod:`matchengine.exchange.calendars`; from format 8 on
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
@@ -48,12 +49,13 @@ The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Wi
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
+from matchengine.exchange.calendars import Calendars
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
@@ -148,6 +150,8 @@ class ExchangeSnapshotReader:
         self.table = self._read_table()
         #: After :meth:`limits`: how many open orders the accounts have for which that is counted.
         self.order_counts: dict[int, int] = {}
+        #: Empty until :meth:`read_calendars`.
+        self.calendars = Calendars()
         self._accounts: set[int] = set()
 
     def _unpack(self, layout: Struct) -> tuple[Any, ...]:
@@ -260,6 +264,11 @@ class ExchangeSnapshotReader:
     def grants(self) -> Grants:
         """Which accounts traders may act for."""
         return read_grants(self._reader.take, self.level) if self.level >= levels.GRANTS else Grants()
+
+    def read_calendars(self, is_listed: Callable[[int], bool]) -> None:
+        """Fill ``calendars``; ``is_listed`` says of an instrument that it is not delisted."""
+        if self.level >= levels.TRADING_DAYS:
+            self.calendars.read(self._reader.take, lambda number: 0 < number <= self._instruments and is_listed(number))
 
     def steps(self) -> Iterator[tuple[int, int, int]]:
         """(instrument, from price, step) of all tick tables, in rising order."""
