@@ -109,10 +109,11 @@ cdef inline void _close(State* state, const Instrument* instrument) noexcept:
         book.note_move(state, instrument)
 
 
-cdef inline uint32_t _first_for_close(const State* state, const Instrument* instrument, uint8_t side) noexcept:
-    cdef uint32_t slot = instrument.groups[side]
+cdef inline uint32_t _first_for_close(State* state, const Instrument* instrument, uint8_t side) noexcept:
+    cdef uint32_t slot = instrument.groups[side], visited = 0
     while slot and group_at(state, slot).peg != FOR_CLOSE:
-        slot = group_at(state, slot).next
+        slot, visited = group_at(state, slot).next, visited + 1
+    state.work -= visited // GROUPS_PER_UNIT
     return best_level(state, &group_at(state, slot).orders).first
 
 

@@ -234,9 +234,11 @@ cdef inline uint32_t* _link_to_group(State* state, const Order* order) noexcept:
     cdef const Terms* terms = terms_of(state, order)
     cdef uint32_t* link = &instrument_at(state, order.instrument).groups[order.side]
     cdef Group* group = group_at(state, link[0])
+    cdef uint32_t visited = 0
     while link[0] and (group.peg < terms.peg or (group.peg == terms.peg and group.peg_offset < terms.peg_offset)):
-        link = &group.next
+        link, visited = &group.next, visited + 1
         group = group_at(state, link[0])
+    state.work -= visited // GROUPS_PER_UNIT
     return link
 
 

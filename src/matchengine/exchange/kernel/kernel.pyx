@@ -14,7 +14,7 @@ from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
 
 from bisect import bisect_right
-from itertools import chain
+from itertools import chain, islice
 
 from matchengine.exchange import queries
 from matchengine.exchange.books import BatchOutcome
@@ -25,7 +25,7 @@ cdef enum:
     # What the units of work between two looks at a chunk may write.
     CHUNK_MARGIN = UNITS * RECORDS_PER_UNIT * MAX_FULL_BYTES
     BLOCK_RECORDS = 4096
-    # Positions that are converted or loaded between two pauses.
+    # Records that are converted or loaded between two pauses.
     PIECE = 1024
 
 # Larger sums are not converted to other units.  That leaves room for more trades than there can be.
@@ -206,7 +206,6 @@ cdef class Kernel:
 
     def load_accounts(self, reader):
         cdef State* state = &self.state
-        cdef uint32_t slot
         state.last_order_id, state.last_trade_id = reader.last_order_id, reader.last_trade_id
         for number, (sequence, last_price) in enumerate(reader.books(), 1):
             self.open_book(0)
@@ -215,29 +214,36 @@ cdef class Kernel:
             self._instrument(number).statistics = Statistics(
                 reader.time // A_DAY, day.open, day.high, day.low, day.volume
             )
-        for number, sequence in reader.accounts():
-            slot = self._account(number)
-            names.listed_account(state, slot).sequence = sequence
-            if not slot % PIECE:
-                yield
-        for number, rule, value in reader.rules():
-            rules.set_rule(state, self._instrument(number), rule, value)
-        for number, time in reader.timers():
-            book.set_timer(state, self._account(number), time)
-        for number, limit, value in reader.limits():
-            slot = self._account(number)
-            names.account_limit(account_at(state, slot), limit)[0] = value
-        for number, instrument, position in reader.positions():
-            slot = names.add_position(state, self._account(number), instrument)
-            _set_numbers(position_at(state, slot), [getattr(position, name) for name in position.__struct_fields__])
-            position_at(state, slot).is_complete = True
-            if not slot % PIECE:
-                yield
+        yield from islice(self._load_settings(reader), PIECE, None, PIECE)
         for block in reader.client_ids():
             count, before = texts.count_in(block, len(block)), state.pools.texts.count
             texts.add(state, block, max(count, 0))
             if state.pools.texts.count != before + count:
                 raise ValueError("snapshot: a block has an invalid or repeated client id")
+            yield
+
+    def _load_settings(self, reader):
+        """Yields behind each record."""
+        cdef State* state = &self.state
+        cdef uint32_t slot
+        for number, sequence in reader.accounts():
+            slot = self._account(number)
+            names.listed_account(state, slot).sequence = sequence
+            yield
+        for number, rule, value in reader.rules():
+            rules.set_rule(state, self._instrument(number), rule, value)
+            yield
+        for number, time in reader.timers():
+            book.set_timer(state, self._account(number), time)
+            yield
+        for number, limit, value in reader.limits():
+            slot = self._account(number)
+            names.account_limit(account_at(state, slot), limit)[0] = value
+            yield
+        for number, instrument, position in reader.positions():
+            slot = names.add_position(state, self._account(number), instrument)
+            _set_numbers(position_at(state, slot), [getattr(position, name) for name in position.__struct_fields__])
+            position_at(state, slot).is_complete = True
             yield
 
     def load_orders(self, reader):
@@ -259,7 +265,10 @@ cdef class Kernel:
                     last, previous.key = number, INT64_MIN
                 self._load_block(number, is_stop, orders, terms, &previous, legs)
                 yield
-        load.pair_legs(state, legs)
+        for at, (order_id, leg_id) in enumerate(legs.items(), 1):
+            load.pair_legs(state, order_id, leg_id, legs.get(leg_id) == order_id)
+            if not at % PIECE:
+                yield
         previous = load.Previous(0, 0)
         for block in reader.endings():
             for at in range(len(block) // sizeof(SavedEnding)):
@@ -268,6 +277,7 @@ cdef class Kernel:
         for block in reader.trails():
             for at in range(len(block) // sizeof(SavedTrail)):
                 load.trail(state, <const SavedTrail*> <char*> block + at)
+            yield
         if state.level < RECORDED_ORDERS:
             load.describe_all(state, reader.time)
             return

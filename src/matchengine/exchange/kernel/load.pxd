@@ -55,17 +55,13 @@ cdef inline Order* queued_order(
     return order
 
 
-cdef inline int pair_legs(State* state, dict legs) except -1:
-    """``legs`` has the id that each order names."""
-    cdef Order* order
-    cdef Order* leg
-    for order_id, leg_id in legs.items():
-        make_room(state)
-        order = order_at(state, names.find_order_id(state, order_id))
-        leg = order_at(state, names.find_order_id(state, leg_id))
-        if legs.get(leg_id) != order_id or order.kind == leg.kind:
-            refuse(order_id, "has an impossible OCO leg")
-        book.pair(state, order, leg)
+cdef inline int pair_legs(State* state, uint64_t order_id, uint64_t leg_id, bint is_mutual) except -1:
+    make_room(state)
+    cdef Order* order = order_at(state, names.find_order_id(state, order_id))
+    cdef Order* leg = order_at(state, names.find_order_id(state, leg_id))
+    if not is_mutual or order.kind == leg.kind:
+        refuse(order_id, "has an impossible OCO leg")
+    book.pair(state, order, leg)
     return 0
 
 

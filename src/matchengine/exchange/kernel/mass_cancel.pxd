@@ -19,12 +19,13 @@ cdef inline void begin(State* state, uint32_t account, uint32_t instrument, uint
 
 cdef inline void go_on(State* state) noexcept:
     cdef MassCancel* task = &state.mass_cancel
-    cdef Order* order = order_at(state, task.order)
-    if not task.left or (not task.order and not _open_next_queue(state)):
+    cdef uint32_t slot = task.order
+    cdef Order* order = order_at(state, slot)
+    if not task.left or (not slot and not _open_next_queue(state)):
         state.tasks &= ~CANCELING
         if task.account:
             report.all_canceled(state, task.account, task.instrument, task.side, task.count)
-    elif order != order_at(state, 0):
+    elif slot:
         task.order = book.next_order(state, order)
         if order.account == task.account or not task.account:
             # The walk comes to the OCO leg by itself, and may stand there already.

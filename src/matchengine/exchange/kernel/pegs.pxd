@@ -67,7 +67,7 @@ cdef inline int64_t key_now(
 cdef inline Quote first_hidden(State* state, const Instrument* instrument, const Market* market, uint8_t side) noexcept:
     """The hidden order that trades first, or NULL: the best price, then the furthest limit, then the earliest."""
     cdef Quote first = Quote(NULL, 0)
-    cdef uint32_t slot = instrument.groups[side]
+    cdef uint32_t slot = instrument.groups[side], visited = 0
     cdef const Level* level
     cdef int64_t key
     while slot:
@@ -75,9 +75,8 @@ cdef inline Quote first_hidden(State* state, const Instrument* instrument, const
         key = key_now(instrument, market, side, group_at(state, slot), level)
         if key and (first.order == NULL or key < first.key or (key == first.key and _precedes(state, level, first))):
             first = Quote(order_at(state, level.first), key)
-        slot = group_at(state, slot).next
-        # A group is much less than a unit of work, but there may be hundreds.
-        state.work -= slot % 4 == 3
+        slot, visited = group_at(state, slot).next, visited + 1
+    state.work -= visited // GROUPS_PER_UNIT
     return first
 
 

@@ -12,6 +12,8 @@ cdef enum:
     # So many units of work may follow ``make_room``.  One takes at most so many rows of a pool, and writes at most so
     # many reports and book updates.
     UNITS = 32, ROWS_PER_UNIT = 4, RECORDS_PER_UNIT = 8
+    # To look at a group of hidden orders is less than a unit of work, but there may be hundreds.
+    GROUPS_PER_UNIT = 4
     # Arrays by side leave their first item unused.
     SIDES = 3
     RULES = 35
@@ -373,7 +375,7 @@ cdef inline void close_state(State* state) noexcept:
 
 
 cdef inline void let_others_run(size_t done) noexcept:
-    """For long loops that change nothing that another thread sees: Python switches threads only if it is let."""
-    if not done % 4096:
+    """For long loops.  Not more often: a waiting thread insists on its turn only after an undisturbed wait."""
+    if not done % 65536:
         with nogil:
             pass

@@ -41,7 +41,9 @@ cdef inline bint _keep_reached(State* state, Instrument* instrument, int64_t pri
     cdef const Level* level
     cdef Order* order
     cdef uint8_t side
-    for side in range(BUY, SIDES if price else BUY):
+    if not price:
+        return False
+    for side in range(BUY, SIDES):
         level = best_level(state, &instrument.stops[side])
         if level.key == -key_of(side, any_price(side)):
             level = level_at(&state.pools.ladders, level.worse)
@@ -83,7 +85,9 @@ cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
     """Let the next stop that was reached take; whether there was one."""
     cdef const Level* level
     cdef uint8_t side
-    for side in range(BUY, SIDES if instrument.last_price else BUY):
+    if not instrument.last_price:
+        return False
+    for side in range(BUY, SIDES):
         level = best_level(state, &instrument.stops[side])
         if level.first and level.key + key_of(side, instrument.last_price) <= 0:
             _release(state, instrument, order_at(state, level.first))
