@@ -27,7 +27,7 @@ def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(level):
     assert set(venue.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER, Reason.SELF_TRADE_PREVENTED}
     news = [command for batch in batches for command in unpack_batch(batch) if command.type == CommandType.NEW]
     resting = [new for new in news if venue.order(new.account, new.cl_ord_id)]
-    assert all(venue.client_ids.text(new.account, new.cl_ord_id).startswith("ORD-") for new in resting)
+    assert all(venue.text_id(new.account, new.cl_ord_id).startswith("ORD-") for new in resting)
     assert any(new.attributes and new.attributes.stop_price for new in resting)
     assert any(new.attributes and new.attributes.display_quantity for new in resting)
     for instrument in flow.VENUE_INSTRUMENTS:
