@@ -87,7 +87,7 @@ def client(
     name: str,
     /,
     *hosts: str,
-    role: Literal["viewer", "trader", "admin"],
+    role: Literal["viewer", "trader", "funder", "admin"],
     dir: Directory = _DIRECTORY,  # noqa: A002
     days: Days = 365,
 ) -> int:
@@ -102,7 +102,8 @@ def client(
     hosts
         Names and addresses at which it listens, if it is a gateway.
     role
-        What it may do: `viewer` reads market data, `trader` also trades, `admin` also changes instruments and members.
+        What it may do: `viewer` reads market data, `trader` also trades, `funder` moves money and busts trades, and
+        `admin` does all of that and changes instruments and members.
 
     """
     return _issue(Identity(AccessRole[role.upper()], name), hosts, dir, days)

@@ -337,13 +337,14 @@ class ReplaceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "symbol", "session", "session_commands", "trader")
+    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "symbol", "session", "session_commands", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     NEW_ORDER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
     REDUCE_FIELD_NUMBER: _ClassVar[int]
     REPLACE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_ALL_FIELD_NUMBER: _ClassVar[int]
+    NEWER_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     SESSION_COMMANDS_FIELD_NUMBER: _ClassVar[int]
@@ -354,11 +355,12 @@ class Command(_message.Message):
     reduce: ReduceOrder
     replace: ReplaceOrder
     cancel_all: CancelAll
+    newer: Command
     symbol: str
     session: GatewaySession
     session_commands: int
     trader: str
-    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
+    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., newer: _Optional[_Union[Command, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class GatewaySession(_message.Message):
     __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported", "began", "cluster")
@@ -505,7 +507,7 @@ class SubmitResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ...) -> None: ...
 
 class Report(_message.Message):
-    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount")
+    __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount", "busted")
     EXEC_TYPE_FIELD_NUMBER: _ClassVar[int]
     ORD_STATUS_FIELD_NUMBER: _ClassVar[int]
     SIDE_FIELD_NUMBER: _ClassVar[int]
@@ -556,6 +558,7 @@ class Report(_message.Message):
     BALANCES_FIELD_NUMBER: _ClassVar[int]
     CHANGE_FIELD_NUMBER: _ClassVar[int]
     BY_AMOUNT_FIELD_NUMBER: _ClassVar[int]
+    BUSTED_FIELD_NUMBER: _ClassVar[int]
     exec_type: str
     ord_status: str
     side: Side
@@ -606,7 +609,8 @@ class Report(_message.Message):
     balances: _containers.RepeatedCompositeFieldContainer[Balance]
     change: BalanceChange
     by_amount: bool
-    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ..., order_qty: _Optional[str] = ..., entry_time: _Optional[int] = ..., cum_notional: _Optional[str] = ..., avg_px: _Optional[str] = ..., fee: _Optional[str] = ..., liquidity: _Optional[_Union[Liquidity, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner: _Optional[int] = ..., waiting: _Optional[bool] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., fee_asset: _Optional[str] = ..., text: _Optional[str] = ..., balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., change: _Optional[_Union[BalanceChange, _Mapping]] = ..., by_amount: _Optional[bool] = ...) -> None: ...
+    busted: bool
+    def __init__(self, exec_type: _Optional[str] = ..., ord_status: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., reason: _Optional[str] = ..., command: _Optional[int] = ..., symbol: _Optional[str] = ..., account: _Optional[int] = ..., order_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., orig_cl_ord_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., price: _Optional[str] = ..., last_px: _Optional[str] = ..., last_qty: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., canceled_orders: _Optional[int] = ..., text_id: _Optional[str] = ..., orig_text_id: _Optional[str] = ..., sequence: _Optional[int] = ..., position: _Optional[str] = ..., order_qty: _Optional[str] = ..., entry_time: _Optional[int] = ..., cum_notional: _Optional[str] = ..., avg_px: _Optional[str] = ..., fee: _Optional[str] = ..., liquidity: _Optional[_Union[Liquidity, str]] = ..., ord_type: _Optional[_Union[OrdType, str]] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., stop_price: _Optional[str] = ..., display_quantity: _Optional[str] = ..., min_quantity: _Optional[str] = ..., expire_time: _Optional[int] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., trail: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., floating: _Optional[bool] = ..., partner: _Optional[int] = ..., waiting: _Optional[bool] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., fee_asset: _Optional[str] = ..., text: _Optional[str] = ..., balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., change: _Optional[_Union[BalanceChange, _Mapping]] = ..., by_amount: _Optional[bool] = ..., busted: _Optional[bool] = ...) -> None: ...
 
 class BalanceChange(_message.Message):
     __slots__ = ("kind", "amount", "other_account", "source", "number")
@@ -1235,20 +1239,22 @@ class TradesRequest(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ..., packed: _Optional[bool] = ...) -> None: ...
 
 class Trade(_message.Message):
-    __slots__ = ("trade_id", "price", "quantity", "taker_side", "index", "exchange_time")
+    __slots__ = ("trade_id", "price", "quantity", "taker_side", "index", "exchange_time", "busted")
     TRADE_ID_FIELD_NUMBER: _ClassVar[int]
     PRICE_FIELD_NUMBER: _ClassVar[int]
     QUANTITY_FIELD_NUMBER: _ClassVar[int]
     TAKER_SIDE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    BUSTED_FIELD_NUMBER: _ClassVar[int]
     trade_id: int
     price: str
     quantity: str
     taker_side: Side
     index: int
     exchange_time: int
-    def __init__(self, trade_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., taker_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
+    busted: bool
+    def __init__(self, trade_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., taker_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., busted: _Optional[bool] = ...) -> None: ...
 
 class TradesResponse(_message.Message):
     __slots__ = ("sequence", "gap", "more", "trades", "packed", "instrument", "complete_since")

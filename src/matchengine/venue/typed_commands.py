@@ -20,6 +20,7 @@ from matchengine.exchange.codec import (
     pack_batch,
 )
 from matchengine.exchange.decimals import (
+    parse_amount,
     parse_price,
     parse_quantity,
 )
@@ -39,8 +40,8 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
-from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
-from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, Reason, TimeInForce, Trail
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, STOP_AMENDMENTS, TAKE_PROFIT
+from matchengine.exchange.types import FLOATING, AttributeFlag, CommandType, OrderFlag, Reason, TimeInForce, Trail
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -144,11 +145,23 @@ def _fault_of_optional_name(text: str, level: int) -> Reason:
 def _has_attributes(order: pb.NewOrder) -> bool:
     prices = order.stop_price or order.trail or order.display_quantity or order.min_quantity
     oco_leg = order.partner or order.partner_text_id
-    return bool(prices or order.expire_time or oco_leg or order.peg or order.peg_offset or order.floating)
+    return bool(
+        prices or order.expire_time or oco_leg or order.peg or order.peg_offset or order.floating or _flags(order)
+    )
+
+
+def _flags(order: pb.NewOrder) -> int:
+    return (
+        (order.take_profit and AttributeFlag.TAKE_PROFIT)
+        | (AttributeFlag.ACTIVATION if order.activation_price else 0)
+        | (AttributeFlag.BY_AMOUNT if order.amount else 0)
+    )
 
 
 def _level_of_attributes(order: pb.NewOrder) -> int:
     """The machine level from which on an order can have its attributes."""
+    if _flags(order):
+        return TAKE_PROFIT
     if order.floating:
         return 3
     return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
@@ -162,6 +175,8 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
     instrument, invalid, price, quantity = batch.amounts(order.symbol, text if has_price else None, order.quantity)
     attributes = None
     if _has_attributes(order):
+        if order.amount:
+            invalid, price, quantity = _budget(order, batch)
         # Below their level they would be taken for a command, or not be seen.  The exchange rejects other new values.
         if batch.level >= _level_of_attributes(order):
             attributes, invalid = _attributes(order, batch, invalid)
@@ -177,6 +192,16 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
 
 
+def _budget(order: pb.NewOrder, batch: _Batch) -> tuple[int, int, int]:
+    """The first reason against an order with an amount, its price, and the amount in the place of its quantity."""
+    instrument = batch.find(order.symbol)
+    _, invalid, price, _ = batch.amounts(order.symbol, order.price or None, None)
+    if instrument is None or invalid:
+        return invalid, 0, 0
+    budget, reason = parse_amount(instrument, order.amount)
+    return Reason.QUANTITY_NOT_ALLOWED if order.quantity else reason, price, budget
+
+
 def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attributes, int]:
     """The attributes of an order, and the first reason against the order or them."""
     instrument, level = batch.find(order.symbol), batch.level
@@ -190,10 +215,13 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
         elif order.trail:
             trail, amounts[0], reason = _trail(instrument, order.trail)
             invalid = invalid or reason
+        if order.activation_price and order.min_quantity:  # they have one field
+            trail = _UNKNOWN_TRAIL
         for place, text, parse in (
             (0, order.stop_price, parse_price),
             (1, order.display_quantity, parse_quantity),
             (2, order.min_quantity, parse_quantity),
+            (2, order.activation_price, parse_price),
         ):
             if text:
                 amounts[place], reason = parse(instrument, text)
@@ -201,7 +229,8 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
     oco_leg = _order_name(order.partner, order.partner_text_id, level)
     invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
     stop, display, least = amounts
-    return Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg), invalid
+    found = Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg, _flags(order))
+    return found, invalid
 
 
 def _peg(order: pb.NewOrder) -> int:
@@ -267,6 +296,12 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     instrument, invalid, price, quantity = batch.amounts(
         command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
     )
+    attributes = None
+    if change.stop_price and level < STOP_AMENDMENTS:
+        invalid = Reason.UNKNOWN_COMMAND
+    elif change.stop_price:
+        _, reason, stop, _ = batch.amounts(command.symbol, change.stop_price, None)
+        attributes, invalid = Attributes(stop_price=stop), invalid or reason
     flags = (
         OrderFlag.QUANTITY_IS_LEAVES * change.quantity_is_leaves
         | OrderFlag.LOSE_PLACE * change.lose_place
@@ -285,7 +320,12 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
         orig_cl_ord_id=_order_name(change.orig_cl_ord_id, change.orig_text_id, level),
         price=price,
         quantity=quantity,
+        attributes=attributes,
     )
+
+
+def _newer(command: pb.Command, batch: _Batch) -> CommandRecord:
+    return _COMMANDS[command.newer.WhichOneof("command")](command.newer, batch)
 
 
 def _nothing(command: pb.Command, _batch: _Batch) -> CommandRecord:
@@ -299,6 +339,7 @@ _COMMANDS: Final[dict[str | None, Callable[[pb.Command, _Batch], CommandRecord]]
     "reduce": _reduce,
     "replace": _replace,
     "cancel_all": _cancel_all,
+    "newer": _newer,
     None: _nothing,
 }
 

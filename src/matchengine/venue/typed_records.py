@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import compress
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias, cast
 
 import msgspec
 
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import Attributes, ReportRecord, unpack_reports
+from matchengine.exchange.codec import MAX_SHORTFALL, Attributes, ReportRecord, shortfall, unpack_reports
 from matchengine.exchange.decimals import (
     format_amount,
     format_avg_px,
@@ -19,10 +20,10 @@ from matchengine.exchange.decimals import (
     format_trail,
     format_units,
 )
-from matchengine.exchange.full_reports import WAITS, FullReport, unpack_full_reports
+from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart, unpack_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
-from matchengine.exchange.types import FLOATING, ExecType, Reason, Trail
+from matchengine.exchange.types import FLOATING, AttributeFlag, ExecType, Reason, Trail
 from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
@@ -32,7 +33,25 @@ if TYPE_CHECKING:
 
 #: As a number, which is quicker to compare.
 _ALL_CANCELED: Final = int(ExecType.ALL_CANCELED)
+_MOVEMENT: Final = int(ExecType.MOVEMENT)
 _REASONS: Final = {int(reason): reason.name if reason else "" for reason in Reason}
+
+
+class NamedAsset(Protocol):
+    """An asset of the exchange, or its message."""
+
+    @property
+    def symbol(self) -> str:
+        """What users call it."""
+
+    @property
+    def decimals(self) -> int:
+        """Its smallest unit is ten to the minus this."""
+
+
+#: By their numbers.
+Assets: TypeAlias = Mapping[int, NamedAsset]
+NO_ASSETS: Final[Assets] = MappingProxyType({})
 
 
 class TradeRow(msgspec.Struct, gc=False):
@@ -159,10 +178,12 @@ def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> l
     return rows
 
 
-def full_rows(records: bytes | memoryview, instruments: Iterable[Instrument]) -> list[ReportRow]:
-    """Packed full reports, translated; ValueError for other bytes, and LookupError if an instrument is missing."""
+def full_rows(
+    records: bytes | memoryview, instruments: Iterable[Instrument], assets: Assets = NO_ASSETS
+) -> list[ReportRow]:
+    """Packed full reports, translated; ValueError for other bytes, LookupError for a missing instrument or asset."""
     known = {each.number: each for each in instruments}
-    return [full_row(report, _instrument_of(report, known)) for report in unpack_full_reports(records)]
+    return [full_row(report, _instrument_of(report, known), assets) for report in unpack_full_reports(records)]
 
 
 def add_reports(reports: RepeatedCompositeFieldContainer[pb.Report], rows: Iterable[ReportRow]) -> None:
@@ -178,7 +199,7 @@ def _instrument_of(report: FullReport, known: Mapping[int, Instrument]) -> Instr
     return None if report.reason == Reason.UNKNOWN_INSTRUMENT else known.get(report.instrument)
 
 
-def full_row(report: FullReport, instrument: Instrument | None) -> ReportRow:
+def full_row(report: FullReport, instrument: Instrument | None, assets: Assets = NO_ASSETS) -> ReportRow:
     """One full report, translated.  Without an instrument, it has no prices and no quantities."""
     name, orig, text, orig_text = report.cl_ord_id, report.orig_cl_ord_id, report.text_id, report.orig_text_id
     if orig and (name >= FIRST_TEXT or orig >= FIRST_TEXT):
@@ -194,10 +215,14 @@ def full_row(report: FullReport, instrument: Instrument | None) -> ReportRow:
         row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
     if report.exec_type == _ALL_CANCELED:
         row.canceled_orders = report.cum_qty
-    elif instrument is not None:
+    elif instrument is not None and report.exec_type != _MOVEMENT:
         _add_amounts(row, report, instrument)
         if report.attributes is not None:
             _add_attributes(row, report.attributes, instrument)
+    if report.balance is not None:
+        _add_money(row, report, assets)
+    elif reason and shortfall(report):
+        row.trade_id, row.last_px, row.last_qty = 0, "", ""
     return row
 
 
@@ -229,6 +254,44 @@ def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> 
         row.fee, row.position = format_amount(instrument, report.fee), format_quantity(instrument, report.position)
 
 
+def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:
+    held, settled, moved = report.balance, report.settlement, report.movement
+    assert held is not None
+    row.balances = balances = [wire_balance(report.account, assets[held.asset], held.free, held.locked)]
+    if settled is not None:
+        balances.append(wire_balance(report.account, assets[settled.received_asset], settled.free, settled.locked))
+        row.fee, row.fee_asset = fee_of(settled, assets)
+    if moved is not None:
+        row.change = pb.BalanceChange(
+            kind=cast("pb.ChangeKind", moved.kind),
+            amount=format_units(moved.amount, assets[held.asset].decimals),
+            other_account=moved.other_account,
+            source=moved.source,
+            number=moved.number,
+        )
+
+
+def fee_of(settlement: SettlementPart, assets: Assets) -> tuple[str, str]:
+    """The fee of a fill, and its asset."""
+    asset = assets[settlement.fee_asset]
+    return format_units(settlement.fee, asset.decimals), asset.symbol
+
+
+def wire_balance(account: int, asset: NamedAsset, free: int, locked: int) -> pb.Balance:
+    """What an account has of an asset."""
+    free_text, locked_text = format_units(free, asset.decimals), format_units(locked, asset.decimals)
+    return pb.Balance(account=account, asset=asset.symbol, free=free_text, locked=locked_text)
+
+
+def shortfall_text(asset: NamedAsset, needed: int, available: int) -> str:
+    """Why an order or a funding has not got its funds."""
+
+    def named(units: int) -> str:
+        return f"{'at least ' * (units == MAX_SHORTFALL)}{format_units(units, asset.decimals)} {asset.symbol}"
+
+    return f"needs {named(needed)}, and {named(available)} is available"
+
+
 def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrument) -> None:
     stop = attributes.stop_price
     if attributes.trail:
@@ -237,7 +300,11 @@ def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrume
         row.stop_price = format_price(instrument, stop)
     if attributes.display_quantity:
         row.display_quantity = format_quantity(instrument, attributes.display_quantity)
-    if attributes.min_quantity:
+    if flags := attributes.flags:
+        row.take_profit, row.by_amount = bool(flags & AttributeFlag.TAKE_PROFIT), bool(flags & AttributeFlag.BY_AMOUNT)
+    if flags & AttributeFlag.ACTIVATION:
+        row.activation_price = format_price(instrument, attributes.min_quantity)
+    elif attributes.min_quantity:
         row.min_quantity = format_quantity(instrument, attributes.min_quantity)
     row.peg, row.floating = attributes.peg % FLOATING, attributes.peg > FLOATING
     row.peg_offset = format_offset(instrument, attributes.peg_offset)
@@ -245,10 +312,14 @@ def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrume
 
 
 class ReportNames(NamedTuple):
-    """What the numbers in reports stand for: ``instrument(number)``, and ``text(account, client id)``."""
+    """What the numbers in reports stand for: ``instrument(number)``, and ``text(account, client id)``.
+
+    ``paid_with(instrument, side)`` is the asset that an order holds.
+    """
 
     instrument: Callable[[int], Instrument | None]
     text: Callable[[int, int], str]
+    paid_with: Callable[[int, int], NamedAsset | None]
 
 
 def reason_name(reason: int) -> str:
@@ -268,10 +339,14 @@ def fill_in_report(typed: pb.Report, report: ReportRecord, names: ReportNames) -
     # Writing a 0 takes as long as any other number, and a large answer has millions of them.
     if report.orig_cl_ord_id:
         typed.orig_cl_ord_id = report.orig_cl_ord_id
-    if report.trade_id:
-        typed.trade_id = report.trade_id
     if report.reason:
         typed.reason = reason_name(report.reason)
+        if lacking := shortfall(report):
+            if asset := names.paid_with(report.instrument, report.side):
+                typed.text = shortfall_text(asset, *lacking)
+            report = msgspec.structs.replace(report, trade_id=0, last_px=0, last_qty=0)
+    if report.trade_id:
+        typed.trade_id = report.trade_id
     if report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT:
         typed.text_id = names.text(report.account, report.cl_ord_id)
         typed.orig_text_id = names.text(report.account, report.orig_cl_ord_id)

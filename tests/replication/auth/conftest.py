@@ -8,7 +8,13 @@ import pytest
 
 from matchengine.replication.auth.identity import AccessRole, Identity
 
-CLIENTS = {"vera": AccessRole.VIEWER, "tom": AccessRole.TRADER, "eve": AccessRole.TRADER, "ada": AccessRole.ADMIN}
+CLIENTS = {
+    "vera": AccessRole.VIEWER,
+    "tom": AccessRole.TRADER,
+    "eve": AccessRole.TRADER,
+    "fay": AccessRole.FUNDER,
+    "ada": AccessRole.ADMIN,
+}
 NODES = ("a", "b", "c")
 
 

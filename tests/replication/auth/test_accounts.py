@@ -19,7 +19,7 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
-from matchengine.replication.auth.method_roles import least_role
+from matchengine.replication.auth.method_roles import least_role, roles_for
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
@@ -230,14 +230,13 @@ METHODS = {
     for service in SERVICES.values()
     for method in service.methods
     if has_account(method.input_type)
-    and least_role(f"/{service.full_name}/{method.name}", [each.full_name for each in SERVICES.values()])
-    is AccessRole.TRADER
+    and AccessRole.TRADER in roles_for(least_role(f"/{service.full_name}/{method.name}", ()), object())
 }
 
 
 def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
     """Orders are refused by the exchange, everything else before it is answered; also if a gateway asks."""
-    assert len(METHODS) == 8
+    assert len(METHODS) == 9
     exchange = Exchange(certificates, tmp_path, ["a"])
 
     async def followed(channel, trader):

@@ -26,9 +26,9 @@ from matchengine.wire import raft_transport_pb2
 
 DENIED, UNAVAILABLE = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAVAILABLE
 
-#: What each role may call beyond the role before it, on a node of an exchange.
+#: What a viewer may call, and what traders and funders may call beyond that, on a node of an exchange.
 VIEWER = {
-    "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus", "Totals"},
+    "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus", "Totals", "Assets"},
     "matchengine.v1.Feeds": {"Book", "BookByOrder", "Trades", "InstrumentStatus"},
     "matchengine.v1.Journal": {"Trades", "Candles", "Status"},
     "matchengine.v1.Machine": {"Query"},
@@ -39,10 +39,15 @@ VIEWER = {
     "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo"},
 }
 TRADER = {
-    "matchengine.v1.MarketData": {"Order", "OpenOrders", "Account"},
+    "matchengine.v1.MarketData": {"Order", "OpenOrders", "Account", "Balances"},
     "matchengine.v1.Feeds": {"Reports", "ManyReports", "Executions"},
     "matchengine.v1.Journal": {"Reports", "Orders"},
     "matchengine.v1.OrderEntry": {"Submit", "Stream"},
+    "matchengine.v1.Sessions": {"Open", "KeepAlive"},
+}
+FUNDER = {
+    "matchengine.v1.MarketData": {"Balances", "AllBalances", "FundingStatus"},
+    "matchengine.v1.OrderEntry": {"Fund", "Bust"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
 NODE_ONLY = ("/RaftTransport/", "/matchengine.v1.Peer/", "/matchengine.v1.Quiescence/")
@@ -166,6 +171,7 @@ def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
     roles = {
         "ours/vera": AccessRole.VIEWER,
         "ours/tom": AccessRole.TRADER,
+        "ours/fay": AccessRole.FUNDER,
         "ours/ada": AccessRole.ADMIN,
         "ours/b": AccessRole.NODE,
     }
@@ -176,19 +182,18 @@ def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
         assert set(codes[stranger].values()) == {UNAVAILABLE}
     for caller, role in roles.items():
         assert {path for path, code in codes[caller].items() if code is not DENIED} == {
-            path for path in codes[caller] if expected(path) <= role
+            path for path in codes[caller] if is_open_to(role, path)
         }
         assert {code for path, code in codes[caller].items() if path not in TRANSPORT} <= {grpc.StatusCode.OK, DENIED}
         assert UNAVAILABLE not in codes[caller].values()
 
 
-def expected(path):
+def is_open_to(role, path):
+    if role in (AccessRole.ADMIN, AccessRole.NODE):
+        return role is AccessRole.NODE or not path.startswith(NODE_ONLY)
     _, service, method = path.split("/")
-    if method in VIEWER.get(service, ()):
-        return AccessRole.VIEWER
-    if method in TRADER.get(service, ()):
-        return AccessRole.TRADER
-    return AccessRole.NODE if path.startswith(NODE_ONLY) else AccessRole.ADMIN
+    own = {AccessRole.TRADER: TRADER, AccessRole.FUNDER: FUNDER}.get(role, {})
+    return method in VIEWER.get(service, ()) or method in own.get(service, ())
 
 
 def test_without_an_exchange_traders_send_commands_to_the_machine(certificates, tmp_path, monkeypatch):
@@ -207,7 +212,7 @@ def test_every_served_method_has_an_entry(certificates, tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("request_", "role"),
     [
-        (CloseSessionRequest(session_id=7), AccessRole.TRADER),
+        (CloseSessionRequest(session_id=7), (AccessRole.TRADER, AccessRole.FUNDER)),
         (CloseSessionRequest(number=7), AccessRole.ADMIN),
         (CloseSessionRequest(client_name=""), AccessRole.ADMIN),
         (object(), AccessRole.ADMIN),
@@ -215,4 +220,4 @@ def test_every_served_method_has_an_entry(certificates, tmp_path, monkeypatch):
 )
 def test_only_an_operator_closes_the_sessions_of_others(request_, role):
     least = least_role("/matchengine.v1.Sessions/Close", ())
-    assert least(request_) is role
+    assert least(request_) == role

@@ -15,7 +15,7 @@ from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERS
 from matchengine.exchange.types import CommandType, OrdType, TimeInForce
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
-from matchengine.replication.auth.method_roles import least_role
+from matchengine.replication.auth.method_roles import least_role, roles_for
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import exchange_pb2_grpc, journal_pb2, journal_pb2_grpc
@@ -36,6 +36,8 @@ READS = {
     "MarketData.Order": [{"account": TOMS, "cl_ord_id": 1}, {"account": TOMS, "text_id": "secret-1ACME"}],
     "MarketData.OpenOrders": [{"account": TOMS}],
     "MarketData.Account": [{"account": TOMS}],
+    "MarketData.Assets": [{}],
+    "MarketData.Balances": [{"account": TOMS}],
     "Feeds.Book": [{"symbol": "ACME"}],
     "Feeds.BookByOrder": [{"symbol": "ACME"}, {"symbol": "ACME", "after": 0}],
     "Feeds.Trades": [{"symbol": "ACME", "after": 0}],
@@ -55,8 +57,7 @@ BEGIN_EMPTY = ("Feeds.Trades", "Feeds.Reports")
 
 
 def is_for_traders(path):
-    least = least_role(path, ())
-    return (least if isinstance(least, int) else least(object())) <= AccessRole.TRADER
+    return any(map(AccessRole.TRADER.includes, roles_for(least_role(path, ()), object())))
 
 
 METHODS = {

@@ -21,7 +21,7 @@ from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
-from matchengine.replication.auth.method_roles import LeastRole, least_role
+from matchengine.replication.auth.method_roles import LeastRole, least_role, roles_for
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 
 CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
@@ -170,10 +170,11 @@ class Guard:
         """End the call if the role of its caller does not suffice."""
         if self._identify is None:
             return
-        needed, found = least if isinstance(least, int) else least(call.request), call.identity
-        if found is None or found.role < needed:
+        needed, found = roles_for(least, call.request), call.identity
+        if found is None or not any(map(found.role.includes, needed)):
             who = "the certificate has no role of this cluster" if found is None else f"this is {found}"
-            text = f"{method.removeprefix('/')} needs the role {needed.name.lower()}; {who}"
+            roles = " or ".join(each.name.lower() for each in needed)
+            text = f"{method.removeprefix('/')} needs the role {roles}; {who}"
             await call.context.abort(grpc.StatusCode.PERMISSION_DENIED, text, failure_metadata(FailureReason.REFUSED))
         # Each call is served by a task of its own, so this holds for that call, and for the tasks that it starts.
         CALLER.set(str(found))

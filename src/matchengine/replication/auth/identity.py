@@ -19,15 +19,23 @@ ANY_NODE: Final = "nodes.matchengine"
 
 
 class AccessRole(IntEnum):
-    """Each may do what those before it may.
-
-    A node may do everything: as a leader, it could write any command into the log.
-    """
+    """What a certificate allows; see :meth:`includes`."""
 
     VIEWER = 1
     TRADER = 2
     ADMIN = 3
     NODE = 4
+    FUNDER = 5
+
+    def includes(self, other: AccessRole) -> bool:
+        """Whether this role may do all that ``other`` may.
+
+        Traders and funders are viewers, and an administrator is both.  A node may do everything: as a leader, it could
+        write any command into the log.
+        """
+        if self is AccessRole.ADMIN:
+            return other is not AccessRole.NODE
+        return self is AccessRole.NODE or other in (self, AccessRole.VIEWER)
 
 
 class Identity(msgspec.Struct, frozen=True):

@@ -11,15 +11,18 @@ from typing import Any, Final, TypeAlias
 
 from matchengine.replication.auth.identity import AccessRole
 
+#: A role, or several of which any will do.
+Roles: TypeAlias = AccessRole | tuple[AccessRole, ...]
 #: The least role for a method, or a function that finds it for a single request.
-LeastRole: TypeAlias = AccessRole | Callable[[Any], AccessRole]
+LeastRole: TypeAlias = Roles | Callable[[Any], Roles]
 
-_VIEWER, _TRADER, _ADMIN, _NODE = AccessRole
+_VIEWER, _TRADER, _ADMIN, _NODE, _FUNDER = AccessRole
+_EITHER: Final = (_TRADER, _FUNDER)
 
 
-def _to_close(request: Any) -> AccessRole:
+def _to_close(request: Any) -> Roles:
     """Clients close their own session, whose id only they know; operators close others by number or by name."""
-    return _TRADER if getattr(request, "session_id", 0) else _ADMIN
+    return _EITHER if getattr(request, "session_id", 0) else _ADMIN
 
 
 def _to_query(request: Any) -> AccessRole:
@@ -29,8 +32,10 @@ def _to_query(request: Any) -> AccessRole:
 
 _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.MarketData": {
-        _VIEWER: "Depth Quote Instruments InstrumentStatus Totals",
+        _VIEWER: "Depth Quote Instruments InstrumentStatus Totals Assets",
         _TRADER: "Order OpenOrders Account",
+        _EITHER: "Balances",
+        _FUNDER: "AllBalances FundingStatus",
         _ADMIN: "Grants GatewaySessions",
     },
     "matchengine.v1.Feeds": {
@@ -45,11 +50,12 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     },
     "matchengine.v1.OrderEntry": {
         _TRADER: "Submit Stream",
+        _FUNDER: "Fund Bust",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
-        "ChangeGatewaySessions",
+        "ChangeGatewaySessions AddAsset SetAssets",
     },
     "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
-    "matchengine.v1.Sessions": {_TRADER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
+    "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
     "matchengine.v1.Cluster": {_VIEWER: "Status", _ADMIN: "Upgrade Backup Trace"},
     "matchengine.v1.Peer": {_NODE: "ReadIndex ReadClock"},
     "matchengine.v1.Quiescence": {_NODE: "Hold"},
@@ -81,3 +87,9 @@ def least_role(method: str, services: Collection[str]) -> LeastRole:
     if method in _RAW and "matchengine.v1.OrderEntry" in services:
         return _ADMIN
     return _METHODS.get(method, _ADMIN)
+
+
+def roles_for(least: LeastRole, request: Any) -> tuple[AccessRole, ...]:
+    """The roles of which the caller's has to include one."""
+    roles = least(request) if callable(least) else least
+    return roles if isinstance(roles, tuple) else (roles,)

@@ -100,7 +100,7 @@ class OrderWire:
             key, listing, command = command.key, command.listing, command.orders
         elif isinstance(command, KeyedBatch):
             key, command = command.key, command.commands
-        packed, commands = (command, ()) if isinstance(command, bytes) else (b"", command)
+        packed, commands = (command, ()) if isinstance(command, bytes) else (b"", map(_safe_for_older_nodes, command))
         return pb.SubmitRequest(
             session_id=session_id,
             sequence=sequence,
@@ -131,6 +131,17 @@ class OrderWire:
     def assembly(self) -> _Responses:
         """See :class:`matchengine.replication.client.session.Wire`."""
         return _Responses()
+
+
+def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
+    """A form that such a node rejects, of a command that it would execute without one of its terms."""
+    order = command.new_order
+    if not (order.take_profit or order.activation_price or order.amount or command.replace.stop_price):
+        return command
+    outer = pb.Command()
+    outer.CopyFrom(command)
+    outer.newer.CopyFrom(command)
+    return outer
 
 
 class _Responses:

@@ -93,7 +93,9 @@ class ReportBatch:
         packed = self._response.packed
         try:
             instruments = map(instrument_of, packed.instruments)
-            return brief_rows(packed, instruments) if packed.parts else full_rows(packed.full, instruments)
+            if packed.parts:
+                return brief_rows(packed, instruments)
+            return full_rows(packed.full, instruments, {each.asset: each for each in packed.assets})
         except (ValueError, LookupError) as error:
             raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 

@@ -10,8 +10,8 @@ from matchengine.venue.typed_records import AnyReport
 
 #: The ``exec_type`` of the report that a stop price was reached.
 _TRIGGERED: Final = "L"
-#: A rejected request and the end of a mass cancellation say nothing about an open order.
-_NO_CHANGE: Final = frozenset("9r")
+#: A rejected request, the end of a mass cancellation, a bust and a movement of money change no order.
+_NO_CHANGE: Final = frozenset("9rHM")
 #: Digits of the sum of two quantities; Decimal would round to 28.
 _DIGITS: Final = 100
 
@@ -20,12 +20,20 @@ _STATE: Final = (
     *("order_id", "account", "cl_ord_id", "text_id", "symbol", "side"),
     *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
 )
-_ATTRIBUTES: Final = ("time_in_force", "expire_time", "display_quantity", "peg", "peg_offset", "stop_price", "trail")
+_ATTRIBUTES: Final = (
+    *("time_in_force", "expire_time", "display_quantity", "peg", "peg_offset"),
+    *("stop_price", "trail", "take_profit", "activation_price"),
+)
 
 
 def client_id(order: AnyReport | pb.OrderResponse) -> str:
     """The client order id as its owner wrote it."""
     return order.text_id or str(order.cl_ord_id)
+
+
+def changes_order(report: AnyReport) -> bool:
+    """Whether a report tells how an order stands."""
+    return report.exec_type not in _NO_CHANGE
 
 
 def is_open(report: AnyReport) -> bool:
@@ -68,7 +76,7 @@ class OrderTracker:
         """Take the account's next report; returns the one before it, if the order was open."""
         order_id = report.order_id
         before = self.open.get(order_id)
-        if report.exec_type in _NO_CHANGE:
+        if not changes_order(report):
             return before
         if before is not None and self._by_client_id.get(name := client_id(before)) == order_id:
             del self._by_client_id[name]
@@ -90,5 +98,6 @@ class OrderTracker:
         fields = {field: getattr(report, field) for field in (*_STATE, *_ATTRIBUTES)}
         order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
         if not report.waiting:
-            order.stop_price = order.trail = ""
+            order.stop_price = order.trail = order.activation_price = ""
+            order.take_profit = False
         return order

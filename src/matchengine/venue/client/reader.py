@@ -37,7 +37,7 @@ from matchengine.venue.client.feeds import (
 )
 from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
-from matchengine.venue.client.order_tracker import OrderTracker
+from matchengine.venue.client.order_tracker import OrderTracker, changes_order
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 
 P = ParamSpec("P")
@@ -386,7 +386,7 @@ class ExchangeReader:
                 yield order
         async with aclosing(self.reports(after=after)) as reports:
             async for report in reports:
-                if report.order_id:  # the end of a mass cancellation is a report, too
+                if changes_order(report):
                     yield tracker.order_after(report)
 
     async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:

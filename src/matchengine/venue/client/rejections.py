@@ -31,6 +31,7 @@ _OF_NUMBERS: Final = {
     "NEGATIVE": "is not above 0",
     "OVERFLOW": "is too large for the {step}",
 }
+_OF_AMOUNTS: Final = {"ZERO": "is not above 0, or too small for one lot"}
 #: The rule behind each other reason; the names in braces are those of ``_Rejected.words``.
 _RULES: Final = {
     "UNKNOWN_ORDER": "account {account} has no open order {order}",
@@ -38,8 +39,8 @@ _RULES: Final = {
     "INVALID_SIDE": "the side is neither buy nor sell",
     "INVALID_ORD_TYPE": "the order type is not one of market, limit, stop and stop limit",
     "INVALID_TIME_IN_FORCE": (
-        "time in force {time_in_force} is not for a {type} order: a stop order has to wait, and an auction needs a "
-        "limit order"
+        "time in force {time_in_force} is not for a {type} order: a stop order has to wait, and cannot be for one "
+        "auction"
     ),
     "INVALID_CL_ORD_ID": (
         f"id {{id}} is neither a number from 1 on nor 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
@@ -50,9 +51,10 @@ _RULES: Final = {
     "PRICE_OFF_TICK": "price {price} is not on the price steps of {symbol}: {steps}",
     "PRICE_OUT_OF_LIMITS": "price {price} is outside the limits of {symbol}{prices}",
     "INVALID_STOP_PRICE": (
-        "stop {stop} is not valid: a stop order has either a stop price, or a trail below 100% from a last trade"
+        "stop {stop} is not valid: a stop order has either a stop price, or a trail below 100% from a last trade or an "
+        "activation price; only the first kind can take profit, or get a new stop price while it waits"
     ),
-    "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given, but the change keeps the quantity",
+    "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given, but the order has an amount, or the change keeps the quantity",
     "QUANTITY_OVERFLOW": "quantity {quantity} is too large together with what has been executed",
     "QUANTITY_OUT_OF_LIMITS": "quantity {quantity} is outside the limits of {symbol} or account {account}{quantities}",
     "AMOUNT_OUT_OF_LIMITS": (
@@ -67,10 +69,16 @@ _RULES: Final = {
     ),
     "INVALID_EXPIRE_TIME": "the expire time has passed, or the time in force {time_in_force} has none",
     "INVALID_FLAGS": "post-only or self-trade prevention is given for an order that cannot have it",
-    "TERMS_NOT_ALLOWED": "only a new order can have a stop price, a peg, a partner, or a display or minimum quantity",
+    "TERMS_NOT_ALLOWED": (
+        "only a new order can have a peg, a partner, or a display or minimum quantity; an amount is for a market order "
+        "without other terms"
+    ),
+    "INSUFFICIENT_FUNDS": "account {account} lacks the funds for this order in {symbol}",
+    "NO_LIQUIDITY": "the book of {symbol} has no price at which the amount could be spent",
     "NOT_IN_THIS_PHASE": "{symbol} does not accept this order in the phase {phase}",
     "INVALID_PARTNER": (
-        "partner {partner} is not an open order of account {account} in {symbol} that can be paired with this one"
+        "partner {partner} is not an open order of account {account} in {symbol} that can be paired with this "
+        "one, or the change raises the quantity of an order that has a partner"
     ),
     "INVALID_PEG": (
         "the peg is not valid: it is for limit orders, an offset needs one, and a floating order has to rest, within "
@@ -188,6 +196,7 @@ class _Rejected:
         self.symbol = _symbol_of(command)
         self._price = self._order.price or command.replace.price
         self._quantity = self._order.quantity or command.replace.quantity or command.reduce.quantity
+        self._stop_price = self._order.stop_price or command.replace.stop_price
         self._text_id = self._order.text_id or command.replace.text_id
 
     def features(self) -> Iterator[tuple[str, int]]:
@@ -196,6 +205,15 @@ class _Rejected:
         time_in_force = f"time in force {self.words()['time_in_force']}"
         for_auctions = (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
         found = (
+            (order.take_profit, "take-profit", 7),
+            (order.activation_price, "an activation price", 7),
+            (order.amount, "an amount in the place of a quantity", 7),
+            (change.stop_price, "a new stop price", 7),
+            (
+                order.ord_type == pb.ORD_TYPE_MARKET and order.time_in_force in for_auctions,
+                "a market order for an auction",
+                7,
+            ),
             (order.floating, "a floating order", 3),
             (number_of(self._text_id) >= FIRST_TEXT, f"the text id {self._text_id}", 2),
             (order.trail, "a trailing stop", 2),
@@ -219,9 +237,18 @@ class _Rejected:
         if kind not in ("PRICE", "QUANTITY") or fault not in _OF_NUMBERS:
             return ""
         order = self._order
+        if kind == "QUANTITY" and order.amount:
+            step = "tick times the lot"
+            return f"amount {_shown(order.amount)} {_OF_AMOUNTS.get(fault) or _OF_NUMBERS[fault].format(step=step)}"
         if kind == "PRICE":
             trail, offset = order.trail.removesuffix("%"), order.peg_offset.removeprefix("-")
-            fields = {"price": self._price, "offset": offset, "trail": trail, "stop price": order.stop_price}
+            fields = {
+                "price": self._price,
+                "offset": offset,
+                "trail": trail,
+                "stop price": self._stop_price,
+                "activation price": order.activation_price,
+            }
         else:
             fields = {
                 "quantity": self._quantity,
@@ -259,7 +286,7 @@ class _Rejected:
             "phase": _name("PHASE_", pb.Phase.items(), rules.phase) if rules.HasField("phase") else "that it is in",
             "price": self._price or "of the order",
             "quantity": self._quantity or "of the order",
-            "stop": " and ".join(filter(None, (order.stop_price, order.trail))),
+            "stop": " and ".join(filter(None, (self._stop_price, order.trail))),
             "display": order.display_quantity or "of the order",
             "minimum": order.min_quantity,
             "steps": rules.price_steps or f"at most {rules.price_digits or 'so many'} significant digits",

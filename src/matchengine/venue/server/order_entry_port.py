@@ -156,7 +156,7 @@ class _Client(asyncio.Protocol):
         self.connection.memory = RequestMemory(node=self._port.memory, client=client)
 
     def _identify(self, identity: Identity | None) -> None:
-        if identity is None or identity.role < AccessRole.TRADER:
+        if identity is None or not identity.role.includes(AccessRole.TRADER):
             who = "the certificate has no role of this cluster" if identity is None else f"this is {identity}"
             self.connection.fail(ForbiddenError(f"order entry needs the role trader; {who}"))
         else:

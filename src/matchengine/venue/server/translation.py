@@ -40,7 +40,7 @@ REPORTS_AT_ONCE: Final = 128
 
 def add_answer(response: pb.SubmitResponse, reports: bytes, engine: MatchingEngine) -> None:
     """Add packed reports, whole ones, to a response."""
-    names = ReportNames(engine.instrument, engine.text_id)
+    names = ReportNames(engine.instrument, engine.text_id, lambda _instrument, _side: None)
     # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
     add = response.reports.add
     for report in unpack_reports(reports):
@@ -102,4 +102,6 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.Order
         trail=format_trail(instrument, order.trail),
         self_trade=cast("pb.SelfTrade", order.self_trade),
         partner_order_id=order.partner,
+        take_profit=order.is_take_profit,
+        activation_price=format_price(instrument, order.activation_price) if order.activation_price else "",
     )
