@@ -83,4 +83,5 @@ def test_every_reason_for_a_rejection_has_words_even_without_facts():
         and not explain_rejection(command, reason.name, RejectionFacts())
         and not explain_listing("ACME", reason.name)
     }
-    assert without_words == {*of_programs, "TOO_MANY_GRANTS"}
+    of_money = {reason.name for reason in Reason if reason >= Reason.UNKNOWN_ASSET}  # the node has their words
+    assert without_words == {*of_programs, *of_money, "TOO_MANY_GRANTS"}

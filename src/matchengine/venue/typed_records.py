@@ -142,6 +142,7 @@ class ReportRow(msgspec.Struct, gc=False):
     take_profit: bool = False
     activation_price: str = ""
     by_amount: bool = False
+    busted: bool = False
     fee_asset: str = ""
     text: str = ""
     balances: Sequence[pb.Balance] = ()

@@ -160,7 +160,7 @@ def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certificates, 
         cluster = TlsCluster(tmp_path, certificates / "ours")
         async with cluster.make("a"), cluster.make("b"):
             await cluster.leader()
-            with pytest.raises(SessionRefusedError, match="Sessions/Open needs the role trader; this is viewer vera"):
+            with pytest.raises(SessionRefusedError, match="Open needs the role trader or funder; this is viewer vera"):
                 await cluster.client("vera", timeout_s=TIMEOUT_S).open()
 
     asyncio.run(main())
