@@ -6,7 +6,7 @@ import pytest
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, replace, run
 from implementations import BUILDS, every_build, needs_kernel
 
-from matchengine.exchange import matching_engine
+from matchengine.exchange import engine_queries
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import Quote
@@ -128,5 +128,5 @@ def test_orders_by_either_id(engine):
 def test_a_side_is_the_same_in_pages_of_any_size(engine, monkeypatch):
     whole = engine.depth(1, 9), queued(engine, BUY), engine.quote(1, SELL, 149)
     for page in (1, 2, 3):
-        monkeypatch.setattr(matching_engine, "_PAGE", page)
+        monkeypatch.setattr(engine_queries, "_PAGE", page)
         assert (engine.depth(1, 9), queued(engine, BUY), engine.quote(1, SELL, 149)) == whole

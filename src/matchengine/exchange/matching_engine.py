@@ -1,7 +1,7 @@
 """The engine: a packed batch in, a packed answer out.
 
-It has all that is not about orders: headers, time, instruments, calendars, grants and the sessions of gateways.
-The rest is in its :class:`~.books.Books`, which are the kernel or the reference book.
+It has all that is not about orders: headers, time, instruments, calendars, grants, the sessions of gateways, and
+the treasury.  The rest is in its :class:`~.books.Books`, which are the kernel or the reference book.
 """
 
 from __future__ import annotations
@@ -9,14 +9,13 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from heapq import nsmallest
 from itertools import chain
 from typing import Final, NoReturn, TypeAlias, TypeVar, cast
 
 from matchengine.exchange import layout, levels
+from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
 from matchengine.exchange.calendars import NEVER, Calendars, Setting
-from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -29,20 +28,20 @@ from matchengine.exchange.codec import (
     pack_listed,
     pack_setting,
 )
-from matchengine.exchange.full_reports import FullReport, unpack_full_report
+from matchengine.exchange.engine_queries import EngineQueries
+from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.gateway_sessions import GatewaySessions, split_session_orders
 from matchengine.exchange.grants import AccountRange, Grants
 from matchengine.exchange.instruments import (
-    Instrument,
     InstrumentTable,
     is_definition,
     parse_definition,
     ratios,
     split_listing,
 )
-from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position, Quote
 from matchengine.exchange.reference.books import ReferenceBooks
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, encode_head, encode_header
+from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
     MAX_INT64,
     CommandType,
@@ -53,7 +52,6 @@ from matchengine.exchange.types import (
     Phase,
     Reason,
     Rule,
-    Side,
 )
 
 #: Whether the kernel is compiled.  If not, the reference book executes all levels, with the same results.
@@ -69,12 +67,9 @@ _WORK: Final = 8192
 _LITTLE_WORK: Final = _WORK // 8
 #: Settings of calendars per step.
 _SETTINGS_AT_ONCE: Final = 64
-#: Price levels or orders that a query asks for at a time: no other thread can run during a call of the kernel.
-_PAGE: Final = 8192
+#: Accounts that loading checks per step.
+_ACCOUNTS_AT_ONCE: Final = 8192
 
-#: The first numbers that are too large for an account, and for a client order id.
-_ACCOUNTS: Final = 2**32
-_IDS: Final = 2**64
 #: The types of the records in batches of rules.
 _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
@@ -86,7 +81,7 @@ _Chunks: TypeAlias = tuple[bytes, ...]
 _Steps: TypeAlias = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
-class MatchingEngine:
+class MatchingEngine(EngineQueries):
     """Price-time priority over several instruments, at the feature level ``level``.
 
     The cost of a query grows with its result; for prices that is the number of levels, not of orders.  ``seed`` is for
@@ -106,6 +101,7 @@ class MatchingEngine:
         self._level = level
         self._time = 0
         self._table = InstrumentTable()
+        self._treasury = Treasury()
         #: Which accounts traders may act for.
         self.grants = Grants()
         #: Who speaks for the clients of gateways.
@@ -313,6 +309,14 @@ class MatchingEngine:
                 return self._refused(settings, index)
             yield from self._set_ahead(settings, index)
             return self._answered(layout.KIND_ORDERS, [])
+        if kind in layout.MONEY_KINDS and self._level >= levels.BALANCES:
+            bookings = Bookings(self._books, self._time, index)
+            outcomes = yield from self._treasury.execute(kind, count, batch[BATCH_HEADER_BYTES:], self._table, bookings)
+            if outcomes is not None:
+                self.listings += kind == layout.KIND_INSTRUMENT_ASSETS
+                outcome = self._answered(kind, [each.pack() for each in outcomes])
+                outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
+                return outcome
         # An answer and not an error: the batch is in the log already, and every replica has to go on.
         return self._refused(Reason.MALFORMED_BATCH, index)
 
@@ -363,27 +367,6 @@ class MatchingEngine:
 
     # --- instruments -------------------------------------------------------------------------
 
-    @property
-    def instruments(self) -> tuple[Instrument, ...]:
-        """All instruments; number n is at position n - 1."""
-        return self._table.all()
-
-    def instrument(self, number: int) -> Instrument | None:
-        """The instrument with this number, or None."""
-        return self._table.get(number)
-
-    def find_instrument(self, symbol: str) -> Instrument | None:
-        """The latest instrument with this symbol, or None."""
-        return self._table.find(symbol)
-
-    def instrument_before(self, instrument: Instrument) -> Instrument | None:
-        """The delisted instrument that had the same symbol last, or None."""
-        return self._table.before(instrument)
-
-    def is_delisted(self, instrument: int) -> bool:
-        """Whether there is such an instrument, and it has been delisted."""
-        return self._table.get(instrument) is not None and self._books.rule(instrument, Rule.PHASE) == Phase.DELISTED
-
     def _define(self, definition: bytes) -> Generator[None, None, tuple[int, Reason]]:
         """Add, change or delist an instrument; it returns as :meth:`InstrumentTable.define`."""
         # Below that level, the byte of the action is reserved, and a definition with another value than 0 is invalid.
@@ -417,9 +400,14 @@ class MatchingEngine:
             return listed.number, Reason.NONE
         if len(self._table) == layout.MAX_INSTRUMENTS:
             return 0, Reason.TOO_MANY_INSTRUMENTS
+        named = self._books.assets(listed.number) if self.assets else None
+        if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
+            return 0, Reason.UNITS_DO_NOT_FIT
         # Orders that are in flight still name the old number: they are rejected, and not taken for others.
         if not (yield from self._books.replace_instrument(listed.number, ratios(listed, wanted), self._time)):
             return 0, Reason.UNITS_DO_NOT_FIT
+        if named is not None:
+            self._books.set_assets(wanted.number, named)
         self.calendars.relist(listed.number, wanted.number)
         return self._table.define(definition, self.is_delisted)
 
@@ -494,7 +482,8 @@ class MatchingEngine:
         head = encode_head(last_order_id, last_trade_id, self.instruments)
         grants = (self.grants.pack(),) if self._level >= levels.GRANTS else ()
         calendars = self.calendars.pack() if self._level >= levels.TRADING_DAYS else ()
-        return chain((head,), frozen.accounts(), grants, calendars, frozen.orders())
+        treasury = self._treasury.freeze() if self._level >= levels.BALANCES else ()
+        return chain((head,), frozen.accounts(), grants, calendars, treasury, frozen.orders())
 
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`snapshot` needs for its copy."""
@@ -505,7 +494,7 @@ class MatchingEngine:
         reader = ExchangeSnapshotReader(chunks)
         # New books, which take the place of the old ones only after the last byte was valid.
         books = self._new_books(reader.level)
-        grants = _finish(_load(books, reader))
+        grants, self._treasury = _finish(_load(books, reader))
         self._table, self._time, self._level = reader.table, reader.time, reader.level
         self.grants, self.gateway_sessions, self.calendars = grants, reader.gateway_sessions, reader.calendars
         self._adopt(books)
@@ -513,8 +502,12 @@ class MatchingEngine:
         self.listings += 1
 
     def check(self) -> None:
-        """Check the data structures of the books; AssertionError if they are inconsistent.  For tests."""
+        """Check the books, and that all money adds up; AssertionError if anything is inconsistent.  For tests."""
         self._books.check()
+        try:
+            list(self._treasury.verify(self._table, self._books))
+        except ValueError as error:
+            raise AssertionError(error) from None
 
     # --- queries about the exchange ----------------------------------------------------------
 
@@ -531,148 +524,6 @@ class MatchingEngine:
         """When the next order ends, or something else comes about by time, in nanoseconds, or 0."""
         first = min(self._books.next_end() or NEVER, self.calendars.due)
         return 0 if first == NEVER else first
-
-    # --- queries about an instrument, which raise KeyError for an unknown one ------------------
-
-    def _known(self, instrument: int) -> int:
-        if self._table.get(instrument) is None:
-            raise KeyError(instrument)
-        return instrument
-
-    def depth(self, instrument: int, levels: int) -> tuple[list[Level], list[Level]]:
-        """(bids, asks), each the best ``levels`` as (price, quantity, orders)."""
-        self._known(instrument)
-        return self._best_levels(instrument, Side.BUY, levels), self._best_levels(instrument, Side.SELL, levels)
-
-    def _best_levels(self, instrument: int, side: int, most: int) -> list[Level]:
-        found: list[Level] = []
-        while (wanted := min(most - len(found), _PAGE)) > 0:
-            page = self._books.levels(instrument, side, found[-1][0] if found else 0, wanted)
-            found += page
-            if len(page) < wanted:
-                break
-        return found
-
-    def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
-        """The quantity and the number of orders at a price."""
-        self._known(instrument)
-        return self._books.price_level(instrument, Side(side), price) if 0 < price <= MAX_INT64 else (0, 0)
-
-    def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
-        """The ``most`` orders of a side that trade first, in this order.
-
-        They are records as :data:`~.layout.BOOK_UPDATE`, which would add them to an empty book, in chunks.
-        """
-        self._known(instrument)
-        pages, after, update = [], 0, layout.BOOK_UPDATE
-        while most > 0 and (page := self._books.queue(instrument, Side(side), after, min(most, _PAGE))):
-            pages.append(page)
-            most -= len(page) // update.size
-            *_, after, _price, _quantity, _trade_id = update.unpack_from(page, -update.size)
-        return tuple(pages)
-
-    def quote(self, instrument: int, side: int, quantity: int) -> Quote:
-        """What buying (side 1) or selling (side 2) ``quantity`` lots would cost or bring now.
-
-        It takes time for each price level that it reaches, and lets other threads run in between.
-        """
-        quote = self._quote(instrument, side, quantity, MAX_INT64)
-        assert quote is not None
-        return quote
-
-    def short_quote(self, instrument: int, side: int, quantity: int) -> Quote | None:
-        """As :meth:`quote`, but within a few milliseconds; None if it would reach too many levels for that."""
-        return self._quote(instrument, side, quantity, _PAGE)
-
-    def _quote(self, instrument: int, side: int, quantity: int, most: int) -> Quote | None:
-        self._known(instrument)
-        opposite = Side.SELL if side == Side.BUY else Side.BUY
-        amount, missing, price, reached = 0, quantity, 0, 0
-        # Most quotes end at one of the first levels, so the pages begin small.
-        while missing > 0 and (page := self._books.levels(instrument, opposite, price, min(reached + 4, _PAGE))):
-            for price, offered, _ in page:
-                reached += 1
-                if offered >= missing:
-                    return Quote(amount + price * missing, quantity, sufficient=True) if reached <= most else None
-                amount += price * offered
-                missing -= offered
-            if reached > most:
-                return None
-        return Quote(amount, quantity - missing, not missing)
-
-    def auction_result(self, instrument: int) -> AuctionResult:
-        """What an auction would do now; takes time for each order that crosses the book."""
-        return self._books.auction_result(self._known(instrument))
-
-    def book_sequence(self, instrument: int) -> int:
-        """The number of the last report about an instrument.
-
-        From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections, which
-        only their sender gets, have no number.
-        """
-        return self._books.book_sequence(self._known(instrument))
-
-    def last_price(self, instrument: int) -> int:
-        """The price of the last trade, or 0."""
-        return self._books.last_price(self._known(instrument))
-
-    def rule(self, instrument: int, rule: Rule) -> int:
-        """The value of an instrument's rule, or 0."""
-        return self._books.rule(self._known(instrument), rule)
-
-    def price_steps(self, instrument: int) -> list[tuple[int, int]]:
-        """From which prices on which steps hold, in ticks."""
-        return self._books.price_steps(self._known(instrument))
-
-    def day_statistics(self, instrument: int) -> DaySummary:
-        """What has traded today."""
-        return self._books.day_statistics(self._known(instrument), self._time)
-
-    # --- queries about orders and accounts ---------------------------------------------------
-
-    def order(self, account: int, cl_ord_id: int) -> OpenOrder | None:
-        """The account's open order with this id, or None."""
-        if not (0 <= account < _ACCOUNTS and 0 <= cl_ord_id < _IDS):
-            return None
-        return self.order_by_id(self._books.order_id(account, cl_ord_id))
-
-    def order_by_id(self, order_id: int) -> OpenOrder | None:
-        """The open order with the exchange's id, or None."""
-        return self._books.order(order_id, self._time) if 0 < order_id <= MAX_INT64 else None
-
-    def open_orders(self, account: int, after: int = 0, most: int | None = None) -> list[OpenOrder]:
-        """The account's open orders with ids above ``after``, oldest first, and at most ``most`` of them."""
-        ids = [each for each in self._books.order_ids(account) if each > after] if 0 <= account < _ACCOUNTS else []
-        # Ids rise, so the lowest one is the oldest order.
-        oldest = sorted(ids) if most is None else nsmallest(most, ids)
-        return [order for each in oldest if (order := self._books.order(each, self._time)) is not None]
-
-    def order_status(self, order: OpenOrder, index: int = 0) -> FullReport:
-        """A full report with the state of an order that is open now.
-
-        It has the type :data:`~.full_reports.ORDER_STATUS`, no sequence, and the time of the order's last report, or
-        0 if that is not known.
-        """
-        return unpack_full_report(self._books.order_status(order.order_id, index))
-
-    def text_id(self, account: int, number: int) -> str:
-        """The text of an account's client order id, or "" if it is not known any more."""
-        if number < FIRST_TEXT:
-            return str(number) if number else ""
-        return self._books.text(account, number) if 0 <= account < _ACCOUNTS and number < _IDS else ""
-
-    def account_sequence(self, account: int) -> int:
-        """The number of the account's last report; 0 if it has had none."""
-        return self._books.account_sequence(account) if 0 <= account < _ACCOUNTS else 0
-
-    def limit(self, account: int, limit: Limit) -> int:
-        """The value of a limit that an account has in all instruments, or 0."""
-        return self._books.limit(account, limit) if 0 <= account < _ACCOUNTS else 0
-
-    def position(self, account: int, instrument: int) -> Position | None:
-        """What the account has traded in an instrument while that was booked, with its limits, or None."""
-        is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
-        return self._books.position(account, instrument) if is_known else None
 
 
 class BatchExecution:
@@ -743,17 +594,18 @@ def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> Bat
     )
 
 
-def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None, Grants]:
-    """Fill new books in pieces, and return the grants, which lie in between; ValueError for what cannot be."""
+def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None, tuple[Grants, Treasury]]:
+    """Fill new books in pieces, and return the tables that lie in between; ValueError for what cannot be."""
     yield from books.load_accounts(reader)
     grants = reader.grants()
     reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
+    treasury = reader.treasury()
     yield from books.load_orders(reader)
     reader.finish()
     for place, (account, count) in enumerate(reader.order_counts.items(), 1):
         if books.limit(account, Limit.ORDERS) != count:
             raise ValueError(f"snapshot: account {account} does not have {count} open orders")
-        if not place % _PAGE:
+        if not place % _ACCOUNTS_AT_ONCE:
             yield
     for instrument in reader.table.all():
         is_delisted = books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED
@@ -761,7 +613,8 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
             raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")
         if is_delisted and books.has_orders(instrument.number):
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
-    return grants
+    yield from treasury.verify(reader.table, books)
+    return grants, treasury
 
 
 def _finish(work: Generator[None, None, _T]) -> _T:

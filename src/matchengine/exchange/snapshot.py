@@ -62,6 +62,7 @@ from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, Position
+from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import MAX_RANGES, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
@@ -269,6 +270,13 @@ class ExchangeSnapshotReader:
         """Fill ``calendars``; ``is_listed`` says of an instrument that it is not delisted."""
         if self.level >= levels.TRADING_DAYS:
             self.calendars.read(self._reader.take, lambda number: 0 < number <= self._instruments and is_listed(number))
+
+    def treasury(self) -> Treasury:
+        """Assets, funding and busts."""
+        treasury = Treasury()
+        if self.level >= levels.BALANCES:
+            treasury.load(self._reader.take, self.last_trade_id)
+        return treasury
 
     def steps(self) -> Iterator[tuple[int, int, int]]:
         """(instrument, from price, step) of all tick tables, in rising order."""

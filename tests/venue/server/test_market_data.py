@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import grpc
 import pytest
 
-import matchengine.exchange.matching_engine
+import matchengine.exchange.engine_queries
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Side, TimeInForce
@@ -176,7 +176,7 @@ async def test_the_price_of_a_sweep(market, exchange_node, side, quantity, amoun
 
 
 async def test_a_quote_that_reaches_many_levels_is_taken_on_a_thread(market, exchange_node, monkeypatch):
-    monkeypatch.setattr(matchengine.exchange.matching_engine, "_PAGE", 2)
+    monkeypatch.setattr(matchengine.exchange.engine_queries, "_PAGE", 2)
     async with market(LADDER) as stub:
         for quantity, amount, looks in (
             ("30", "30.00", 0),

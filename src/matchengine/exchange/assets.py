@@ -1,0 +1,129 @@
+"""Assets: what accounts can have, how much there is of each, and in which of them an instrument is settled."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from struct import Struct
+from typing import Final
+
+from msgspec.structs import replace
+
+from matchengine.exchange.books import Books
+from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_amount
+from matchengine.exchange.instruments import Instrument, InstrumentTable
+from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.exchange.money_codec import ASSET, AssetNaming, Outcome, pack_name, unpack_asset
+from matchengine.exchange.queries import Asset, InstrumentAssets
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
+
+#: Assets are numbered from 1 up to this.  None is ever removed.
+MAX_ASSETS: Final = 4096
+
+_COUNT: Final = Struct("<I")
+
+
+class AssetTable:
+    """All assets in the order of their numbers."""
+
+    def __init__(self) -> None:
+        self._all: list[Asset] = []
+        self._by_symbol: dict[str, Asset] = {}
+        #: Deposits less posted withdrawals, by the numbers of all assets.
+        self.totals: dict[int, int] = {}
+
+    def all(self) -> tuple[Asset, ...]:
+        """Every asset; number n is at position n - 1."""
+        return tuple(self._all)
+
+    def get(self, number: int) -> Asset | None:
+        """The asset with this number, or None."""
+        return self._all[number - 1] if 0 < number <= len(self._all) else None
+
+    def find(self, symbol: str) -> Asset | None:
+        """The asset with this symbol, or None."""
+        return self._by_symbol.get(symbol)
+
+    def define(self, symbol: str, decimals: int) -> Outcome:
+        """Add an asset."""
+        if decimals > MAX_DECIMALS:
+            return Outcome(Reason.INVALID_ASSET)
+        if symbol in self._by_symbol:
+            return Outcome(Reason.DUPLICATE_ASSET)
+        if len(self._all) == MAX_ASSETS:
+            return Outcome(Reason.TOO_MANY_ASSETS)
+        asset = self._by_symbol[symbol] = Asset(len(self._all) + 1, symbol, decimals)
+        self._all.append(asset)
+        self.totals[asset.number] = 0
+        return Outcome(Reason.NONE, asset.number)
+
+    # --- instruments -------------------------------------------------------------------------
+
+    def fitted(self, named: InstrumentAssets, instrument: Instrument) -> InstrumentAssets | None:
+        """``named`` with the units of an instrument; None unless its assets are known and both units are whole."""
+        base, quote = self.get(named.base), self.get(named.quote)
+        if base is None or quote is None:
+            return None
+        lot, lot_decimals = instrument.lot_size, instrument.quantity_decimals
+        per_lot, rest = divmod(lot * 10**base.decimals, 10**lot_decimals)
+        per_amount, other_rest = divmod(
+            instrument.tick_size * lot * 10**quote.decimals, 10 ** (instrument.price_decimals + lot_decimals)
+        )
+        if rest or other_rest or max(per_lot, per_amount) >= MAX_AMOUNT_UNITS:
+            return None
+        return replace(named, base_per_lot=per_lot, quote_per_amount=per_amount)
+
+    def name(self, naming: AssetNaming, instruments: InstrumentTable, books: Books) -> Reason:
+        """Give an instrument its assets, or change how its fees are paid; the reason of a refusal, or NONE."""
+        instrument = instruments.get(naming.instrument)
+        if instrument is None:
+            return Reason.UNKNOWN_INSTRUMENT
+        if books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED:
+            return Reason.INSTRUMENT_DELISTED
+        if naming.base not in self.totals or naming.quote not in self.totals:
+            return Reason.UNKNOWN_ASSET
+        if naming.base == naming.quote:
+            return Reason.INVALID_ASSET
+        fees = naming.is_fee_received, naming.max_fee, naming.fee_account
+        wanted = self.fitted(InstrumentAssets(naming.base, naming.quote, 0, 0, *fees), instrument)
+        if wanted is None:
+            return Reason.UNITS_DO_NOT_FIT
+        reason = _check_change(books, instrument.number, wanted)
+        if not reason:
+            books.set_assets(instrument.number, wanted)
+        return reason
+
+    # --- snapshots ---------------------------------------------------------------------------
+
+    def pack(self) -> bytes:
+        """All assets, as snapshots have them."""
+        records = (
+            ASSET.pack(pack_name("symbol", each.symbol), each.decimals) + pack_amount(self.totals[each.number])
+            for each in self._all
+        )
+        return _COUNT.pack(len(self._all)) + b"".join(records)
+
+    def load(self, take: Callable[[int], bytes]) -> None:
+        """Take in what :meth:`pack` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
+            defined, total = self.define(*unpack_asset(take(ASSET.size))), unpack_amount(take(AMOUNT_BYTES))
+            if defined.reason or not 0 <= total < MAX_AMOUNT_UNITS:
+                raise ValueError(f"snapshot: an asset is not valid, or cannot have the total {total}")
+            self.totals[defined.number] = total
+
+
+def _check_change(books: Books, instrument: int, wanted: InstrumentAssets) -> Reason:
+    present = books.assets(instrument)
+    if present is not None and (present.base, present.quote) != (wanted.base, wanted.quote):
+        return Reason.ASSETS_ARE_FIXED
+    # All else decides what orders hold.
+    if books.has_orders(instrument) and present != replace(wanted, fee_account=present.fee_account if present else 0):
+        return Reason.ORDERS_ARE_OPEN
+    if not do_rates_fit(books, instrument, wanted):
+        return Reason.INVALID_RULE
+    return Reason.NONE if books.has_room_for(wanted.fee_account) else Reason.TOO_MANY_ACCOUNTS
+
+
+def do_rates_fit(books: Books, instrument: int, named: InstrumentAssets) -> bool:
+    """Whether an instrument can have its present fee rates with these assets."""
+    rates = books.rule(instrument, Rule.MAKER_FEE), books.rule(instrument, Rule.TAKER_FEE)
+    return named.max_fee <= WHOLE_RATE and (min(rates) >= 0 if named.is_fee_received else max(rates) <= named.max_fee)

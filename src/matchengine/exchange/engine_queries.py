@@ -1,0 +1,264 @@
+"""What can be asked of the engine about instruments, orders, accounts and money.  Nothing here changes its state."""
+
+from __future__ import annotations
+
+from heapq import nsmallest
+from typing import Final
+
+from matchengine.exchange import layout
+from matchengine.exchange.books import Books
+from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.full_reports import FullReport, unpack_full_report
+from matchengine.exchange.instruments import (
+    Instrument,
+    InstrumentTable,
+)
+from matchengine.exchange.money_codec import FundingRequest
+from matchengine.exchange.queries import (
+    Asset,
+    AuctionResult,
+    Balance,
+    DaySummary,
+    InstrumentAssets,
+    Level,
+    OpenOrder,
+    Position,
+    Quote,
+)
+from matchengine.exchange.treasury import Treasury
+from matchengine.exchange.types import (
+    MAX_INT64,
+    Limit,
+    Phase,
+    Rule,
+    Side,
+)
+
+#: Price levels or orders that a query asks for at a time: no other thread can run during a call of the kernel.
+_PAGE: Final = 8192
+
+#: The first numbers that are too large for an account, and for a client order id.
+_ACCOUNTS: Final = 2**32
+_IDS: Final = 2**64
+
+
+class EngineQueries:
+    """The queries of :class:`~.matching_engine.MatchingEngine`, which owns the state."""
+
+    _books: Books
+    _table: InstrumentTable
+    _treasury: Treasury
+    _time: int
+
+    # --- what is listed ----------------------------------------------------------------------
+
+    @property
+    def instruments(self) -> tuple[Instrument, ...]:
+        """All instruments; number n is at position n - 1."""
+        return self._table.all()
+
+    def instrument(self, number: int) -> Instrument | None:
+        """The instrument with this number, or None."""
+        return self._table.get(number)
+
+    def find_instrument(self, symbol: str) -> Instrument | None:
+        """The latest instrument with this symbol, or None."""
+        return self._table.find(symbol)
+
+    def instrument_before(self, instrument: Instrument) -> Instrument | None:
+        """The delisted instrument that had the same symbol last, or None."""
+        return self._table.before(instrument)
+
+    def is_delisted(self, instrument: int) -> bool:
+        """Whether there is such an instrument, and it has been delisted."""
+        return self._table.get(instrument) is not None and self._books.rule(instrument, Rule.PHASE) == Phase.DELISTED
+
+    # --- queries about an instrument, which raise KeyError for an unknown one ------------------
+
+    def _known(self, instrument: int) -> int:
+        if self._table.get(instrument) is None:
+            raise KeyError(instrument)
+        return instrument
+
+    def depth(self, instrument: int, levels: int) -> tuple[list[Level], list[Level]]:
+        """(bids, asks), each the best ``levels`` as (price, quantity, orders)."""
+        self._known(instrument)
+        return self._best_levels(instrument, Side.BUY, levels), self._best_levels(instrument, Side.SELL, levels)
+
+    def _best_levels(self, instrument: int, side: int, most: int) -> list[Level]:
+        found: list[Level] = []
+        while (wanted := min(most - len(found), _PAGE)) > 0:
+            page = self._books.levels(instrument, side, found[-1][0] if found else 0, wanted)
+            found += page
+            if len(page) < wanted:
+                break
+        return found
+
+    def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
+        """The quantity and the number of orders at a price."""
+        self._known(instrument)
+        return self._books.price_level(instrument, Side(side), price) if 0 < price <= MAX_INT64 else (0, 0)
+
+    def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
+        """The ``most`` orders of a side that trade first, in this order.
+
+        They are records as :data:`~.layout.BOOK_UPDATE`, which would add them to an empty book, in chunks.
+        """
+        self._known(instrument)
+        pages, after, update = [], 0, layout.BOOK_UPDATE
+        while most > 0 and (page := self._books.queue(instrument, Side(side), after, min(most, _PAGE))):
+            pages.append(page)
+            most -= len(page) // update.size
+            *_, after, _price, _quantity, _trade_id = update.unpack_from(page, -update.size)
+        return tuple(pages)
+
+    def quote(self, instrument: int, side: int, quantity: int) -> Quote:
+        """What buying (side 1) or selling (side 2) ``quantity`` lots would cost or bring now.
+
+        It takes time for each price level that it reaches, and lets other threads run in between.
+        """
+        quote = self._quote(instrument, side, quantity, MAX_INT64)
+        assert quote is not None
+        return quote
+
+    def short_quote(self, instrument: int, side: int, quantity: int) -> Quote | None:
+        """As :meth:`quote`, but within a few milliseconds; None if it would reach too many levels for that."""
+        return self._quote(instrument, side, quantity, _PAGE)
+
+    def _quote(self, instrument: int, side: int, quantity: int, most: int) -> Quote | None:
+        self._known(instrument)
+        opposite = Side.SELL if side == Side.BUY else Side.BUY
+        amount, missing, price, reached = 0, quantity, 0, 0
+        # Most quotes end at one of the first levels, so the pages begin small.
+        while missing > 0 and (page := self._books.levels(instrument, opposite, price, min(reached + 4, _PAGE))):
+            for price, offered, _ in page:
+                reached += 1
+                if offered >= missing:
+                    return Quote(amount + price * missing, quantity, sufficient=True) if reached <= most else None
+                amount += price * offered
+                missing -= offered
+            if reached > most:
+                return None
+        return Quote(amount, quantity - missing, not missing)
+
+    def auction_result(self, instrument: int) -> AuctionResult:
+        """What an auction would do now; takes time for each order that crosses the book."""
+        return self._books.auction_result(self._known(instrument))
+
+    def book_sequence(self, instrument: int) -> int:
+        """The number of the last report about an instrument.
+
+        From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections, which
+        only their sender gets, have no number.
+        """
+        return self._books.book_sequence(self._known(instrument))
+
+    def last_price(self, instrument: int) -> int:
+        """The price of the last trade, or 0."""
+        return self._books.last_price(self._known(instrument))
+
+    def rule(self, instrument: int, rule: Rule) -> int:
+        """The value of an instrument's rule, or 0."""
+        return self._books.rule(self._known(instrument), rule)
+
+    def price_steps(self, instrument: int) -> list[tuple[int, int]]:
+        """From which prices on which steps hold, in ticks."""
+        return self._books.price_steps(self._known(instrument))
+
+    def day_statistics(self, instrument: int) -> DaySummary:
+        """What has traded today."""
+        return self._books.day_statistics(self._known(instrument), self._time)
+
+    # --- queries about orders and accounts ---------------------------------------------------
+
+    def order(self, account: int, cl_ord_id: int) -> OpenOrder | None:
+        """The account's open order with this id, or None."""
+        if not (0 <= account < _ACCOUNTS and 0 <= cl_ord_id < _IDS):
+            return None
+        return self.order_by_id(self._books.order_id(account, cl_ord_id))
+
+    def order_by_id(self, order_id: int) -> OpenOrder | None:
+        """The open order with the exchange's id, or None."""
+        return self._books.order(order_id, self._time) if 0 < order_id <= MAX_INT64 else None
+
+    def open_orders(self, account: int, after: int = 0, most: int | None = None) -> list[OpenOrder]:
+        """The account's open orders with ids above ``after``, oldest first, and at most ``most`` of them."""
+        ids = [each for each in self._books.order_ids(account) if each > after] if 0 <= account < _ACCOUNTS else []
+        # Ids rise, so the lowest one is the oldest order.
+        oldest = sorted(ids) if most is None else nsmallest(most, ids)
+        return [order for each in oldest if (order := self._books.order(each, self._time)) is not None]
+
+    def order_status(self, order: OpenOrder, index: int = 0) -> FullReport:
+        """A full report with the state of an order that is open now.
+
+        It has the type :data:`~.full_reports.ORDER_STATUS`, no sequence, and the time of the order's last report, or
+        0 if that is not known.
+        """
+        return unpack_full_report(self._books.order_status(order.order_id, index))
+
+    def text_id(self, account: int, number: int) -> str:
+        """The text of an account's client order id, or "" if it is not known any more."""
+        if number < FIRST_TEXT:
+            return str(number) if number else ""
+        return self._books.text(account, number) if 0 <= account < _ACCOUNTS and number < _IDS else ""
+
+    def account_sequence(self, account: int) -> int:
+        """The number of the account's last report; 0 if it has had none."""
+        return self._books.account_sequence(account) if 0 <= account < _ACCOUNTS else 0
+
+    def limit(self, account: int, limit: Limit) -> int:
+        """The value of a limit that an account has in all instruments, or 0."""
+        return self._books.limit(account, limit) if 0 <= account < _ACCOUNTS else 0
+
+    def position(self, account: int, instrument: int) -> Position | None:
+        """What the account has traded in an instrument while that was booked, with its limits, or None."""
+        is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
+        return self._books.position(account, instrument) if is_known else None
+
+    # --- queries about money; assets are known by their numbers, and amounts are in their smallest units ---
+
+    @property
+    def assets(self) -> tuple[Asset, ...]:
+        """All assets; number n is at position n - 1."""
+        return self._treasury.assets.all()
+
+    def asset(self, number: int) -> Asset | None:
+        """The asset with this number, or None."""
+        return self._treasury.assets.get(number)
+
+    def find_asset(self, symbol: str) -> Asset | None:
+        """The asset with this symbol, or None."""
+        return self._treasury.assets.find(symbol)
+
+    def asset_totals(self) -> dict[int, int]:
+        """What all accounts together have of each asset: deposits less posted withdrawals."""
+        return dict(self._treasury.assets.totals)
+
+    def instrument_assets(self, instrument: int) -> InstrumentAssets | None:
+        """In which assets an instrument is settled, or None; KeyError for an unknown instrument."""
+        return self._books.assets(self._known(instrument))
+
+    def balance(self, account: int, asset: int) -> Balance:
+        """What the account has of an asset; zeros if either is not known."""
+        return self._books.balance(account, asset) if 0 <= account < _ACCOUNTS and self.asset(asset) else Balance(0, 0)
+
+    def balances(self, account: int) -> dict[int, Balance]:
+        """All of its balances that are not 0, by asset."""
+        found = ((asset, self.balance(account, asset)) for asset in self._treasury.assets.totals)
+        return {asset: balance for asset, balance in found if balance.free or balance.locked}
+
+    def all_balances(self) -> list[tuple[int, int, int, int, int]]:
+        """(account, asset, free, locked, reserved for withdrawals) of all balances that are not 0, sorted."""
+        return sorted(row for row in self._books.all_balances() if any(row[2:]))
+
+    def funding_sources(self) -> dict[str, int]:
+        """The next number of each source that has used one."""
+        return dict(self._treasury.funding.next_numbers)
+
+    def open_withdrawals(self) -> list[FundingRequest]:
+        """The reservations that are neither posted nor voided, the oldest first."""
+        return self._treasury.funding.open_withdrawals()
+
+    def is_busted(self, trade_id: int) -> bool:
+        """Whether a trade was busted."""
+        return trade_id in self._treasury.busts

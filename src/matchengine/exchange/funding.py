@@ -1,0 +1,207 @@
+"""Deposits, transfers and withdrawals, each exactly once for ever.
+
+Rules of this file.  Only the next number of a source is executed, and a refusal uses it up as well: what has failed
+once cannot succeed when it is sent again.  So one number for each source says what is done, however long ago.  Outcomes
+are remembered only for the last requests.  A withdrawal has no timeout, because the bank may have paid.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterator
+from struct import Struct
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from matchengine.exchange.assets import AssetTable
+from matchengine.exchange.bookings import Bookings, movement_report
+from matchengine.exchange.books import Books
+from matchengine.exchange.full_reports import MovementPart
+from matchengine.exchange.money_codec import (
+    OUTCOME,
+    REQUEST,
+    FundingRequest,
+    Outcome,
+    pack_name,
+    unpack_name,
+    unpack_outcome,
+    unpack_request,
+)
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind, Reason
+
+#: A source is never forgotten.
+MAX_SOURCES: Final = 4096
+MAX_OPEN_WITHDRAWALS: Final = 65_536
+#: Of all sources together.
+REMEMBERED_OUTCOMES: Final = 65_536
+
+_ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
+_REASONS: Final = frozenset(Reason)
+_COUNT: Final = Struct("<I")
+#: name, next number
+_SOURCE: Final = Struct("<16sQ")
+_RECORDS_PER_CHUNK: Final = 4096
+
+#: The source, the number, and whether the request ends the withdrawal that has them.
+_Key: TypeAlias = tuple[str, int, bool]
+
+
+def _key(request: FundingRequest) -> _Key:
+    return request.source, request.number, request.kind in _ENDINGS
+
+
+class Funding:
+    """The sources, the open withdrawals and the last outcomes; it keeps the totals of ``assets``."""
+
+    def __init__(self, assets: AssetTable) -> None:
+        self._assets = assets
+        #: By the names of the sources, the oldest first.
+        self.next_numbers: dict[str, int] = {}
+        # Both have packed records, the oldest first, so that a snapshot needs only a shallow copy.
+        self._withdrawals: dict[tuple[str, int], bytes] = {}
+        #: A request with its outcome.
+        self._remembered: OrderedDict[_Key, bytes] = OrderedDict()
+
+    def open_withdrawals(self) -> list[FundingRequest]:
+        """The reservations that are neither posted nor voided, the oldest first."""
+        return list(map(unpack_request, self._withdrawals.values()))
+
+    def execute(self, request: FundingRequest, position: int, bookings: Bookings) -> Outcome:
+        """Execute the request at a position of its batch, unless that was done before."""
+        if request.kind in _ENDINGS:
+            return self._end(FundingRequest(request.kind, request.source, request.number), position, bookings)
+        expected = self.next_numbers.get(request.source, 1)
+        if 0 < request.number < expected:
+            return self._repeated(request, Reason.NUMBER_REUSED) or Outcome(Reason.DONE_BEFORE, request.number)
+        if request.number > expected:
+            return Outcome(Reason.NUMBER_SKIPPED, expected)
+        if expected == 1 and len(self.next_numbers) == MAX_SOURCES:
+            return Outcome(Reason.TOO_MANY_SOURCES)
+        request = replace(request, number=expected)
+        self.next_numbers[request.source] = expected + 1
+        reason = self._check(request, bookings.books)
+        if not reason:
+            self._move(request, position, bookings)
+        is_short = reason == Reason.INSUFFICIENT_FUNDS
+        available = bookings.books.balance(request.account, request.asset).free if is_short else 0
+        outcome = Outcome(reason, expected, request.account, request.asset, request.amount, available)
+        return self._remember(request, outcome)
+
+    def _check(self, request: FundingRequest, books: Books) -> Reason:
+        total = self._assets.totals.get(request.asset)
+        if total is None:
+            return Reason.UNKNOWN_ASSET
+        if not request.amount:
+            return Reason.INVALID_AMOUNT
+        if request.kind == MovementKind.DEPOSIT:
+            # Then no balance can overflow, whatever is traded.
+            if total + request.amount >= MAX_AMOUNT_UNITS:
+                return Reason.TOTAL_OUT_OF_LIMITS
+            return Reason.NONE if books.has_room_for(request.account) else Reason.TOO_MANY_ACCOUNTS
+        if request.kind == MovementKind.TRANSFER:
+            if request.other_account == request.account:
+                return Reason.SAME_ACCOUNT
+            if not books.has_room_for(request.other_account):
+                return Reason.TOO_MANY_ACCOUNTS
+        elif len(self._withdrawals) == MAX_OPEN_WITHDRAWALS:
+            return Reason.TOO_MANY_WITHDRAWALS
+        is_short = books.balance(request.account, request.asset).free < request.amount
+        return Reason.INSUFFICIENT_FUNDS if is_short else Reason.NONE
+
+    def _end(self, ending: FundingRequest, position: int, bookings: Bookings) -> Outcome:
+        source, number = ending.source, ending.number
+        if record := self._withdrawals.pop((source, number), None):
+            reserved = unpack_request(record)
+            self._move(replace(reserved, kind=ending.kind), position, bookings)
+            return self._remember(
+                ending, Outcome(Reason.NONE, number, reserved.account, reserved.asset, reserved.amount)
+            )
+        if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
+            return repeated
+        # An ending is remembered for longer than its reservation, so a number that is remembered has reserved nothing.
+        is_forgotten = 0 < number < self.next_numbers.get(source, 1) and (source, number, False) not in self._remembered
+        return Outcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
+
+    def _move(self, request: FundingRequest, position: int, bookings: Bookings) -> None:
+        def book(account: int, amount: int, other_account: int = 0) -> None:
+            movement = MovementPart(amount, request.kind, other_account, request.number, request.source)
+            bookings.book(movement_report(account, request.asset, movement, command=position))
+
+        account, amount = request.account, request.amount
+        match request.kind:
+            case MovementKind.DEPOSIT:
+                self._assets.totals[request.asset] += amount
+                book(account, amount)
+            case MovementKind.TRANSFER:
+                book(account, -amount, request.other_account)
+                book(request.other_account, amount, account)
+            case MovementKind.WITHDRAWAL_RESERVED:
+                self._withdrawals[request.source, request.number] = request.pack()
+                book(account, -amount)
+            case MovementKind.WITHDRAWAL_POSTED:
+                self._assets.totals[request.asset] -= amount
+                book(account, -amount)
+            case MovementKind.WITHDRAWAL_VOIDED:
+                book(account, amount)
+
+    def _remember(self, request: FundingRequest, outcome: Outcome) -> Outcome:
+        self._remembered[_key(request)] = request.pack() + outcome.pack()
+        if len(self._remembered) > REMEMBERED_OUTCOMES:
+            self._remembered.popitem(last=False)
+        return outcome
+
+    def _repeated(self, request: FundingRequest, if_other: Reason) -> Outcome | None:
+        """The first outcome, or the reason ``if_other`` if it was that of another request; None if none is known."""
+        record = self._remembered.get(_key(request))
+        if record is None:
+            return None
+        if not record.startswith(request.pack()):
+            return Outcome(if_other, request.number)
+        return replace(unpack_outcome(record[REQUEST.size :]), is_repeat=True)
+
+    # --- snapshots ---------------------------------------------------------------------------
+
+    def freeze(self) -> Iterator[bytes]:
+        """The present state, as snapshots have it, in chunks that any thread may read."""
+        sources = [_SOURCE.pack(pack_name("source", name), number) for name, number in self.next_numbers.items()]
+        return _chunks(sources, list(self._withdrawals.values()), list(self._remembered.values()))
+
+    def load(self, take: Callable[[int], bytes]) -> None:
+        """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        for record in _records(take, _SOURCE.size, MAX_SOURCES):
+            packed, number = _SOURCE.unpack(record)
+            if (source := unpack_name(packed)) in self.next_numbers or not 1 < number <= MAX_INT64:
+                raise ValueError(f"snapshot: source {source} appears twice, or has the next number {number}")
+            self.next_numbers[source] = number
+        for record in _records(take, REQUEST.size, MAX_OPEN_WITHDRAWALS):
+            request = self._executed(record)
+            place = request.source, request.number
+            if request.kind != MovementKind.WITHDRAWAL_RESERVED or not request.amount or place in self._withdrawals:
+                raise ValueError(f"snapshot: {request} appears twice, or is no withdrawal")
+            self._withdrawals[place] = record
+        for record in _records(take, REQUEST.size + OUTCOME.size, REMEMBERED_OUTCOMES):
+            request, outcome = self._executed(record[: REQUEST.size]), unpack_outcome(record[REQUEST.size :])
+            if _key(request) in self._remembered or outcome.number != request.number or outcome.reason not in _REASONS:
+                raise ValueError(f"snapshot: {request} appears twice, or cannot have {outcome}")
+            self._remembered[_key(request)] = record
+
+    def _executed(self, record: bytes) -> FundingRequest:
+        request = unpack_request(record)
+        if not 0 < request.number < self.next_numbers.get(request.source, 1):
+            raise ValueError(f"snapshot: source {request.source} has not used the number {request.number}")
+        return request
+
+
+def _chunks(*parts: list[bytes]) -> Iterator[bytes]:
+    for records in parts:
+        yield _COUNT.pack(len(records))
+        for start in range(0, len(records), _RECORDS_PER_CHUNK):
+            yield b"".join(records[start : start + _RECORDS_PER_CHUNK])
+
+
+def _records(take: Callable[[int], bytes], size: int, most: int) -> Iterator[bytes]:
+    (count,) = _COUNT.unpack(take(_COUNT.size))
+    if count > most:
+        raise ValueError(f"snapshot: {count} records of funding are more than {most}")
+    return (take(size) for _ in range(count))

@@ -1,0 +1,109 @@
+"""The engine's side of money: it executes the batches about assets, funding and busts, and proves that all adds up.
+
+The balances themselves are in the books, which hold and settle within an order.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Generator, Iterator
+from itertools import chain
+from typing import Any, Final
+
+from matchengine.exchange.assets import AssetTable, do_rates_fit
+from matchengine.exchange.bookings import Bookings
+from matchengine.exchange.books import Books
+from matchengine.exchange.busts import Busts
+from matchengine.exchange.funding import Funding
+from matchengine.exchange.instruments import InstrumentTable
+from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
+from matchengine.exchange.money_codec import Outcome, unpack_asset, unpack_bust, unpack_funding, unpack_naming
+
+_UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
+    KIND_ASSET: unpack_asset,
+    KIND_INSTRUMENT_ASSETS: unpack_naming,
+    KIND_FUNDING: unpack_funding,
+    KIND_BUST: unpack_bust,
+}
+#: Requests, and balances, between two pauses.
+_REQUESTS_PER_STEP: Final = 128
+_BALANCES_PER_STEP: Final = 8192
+
+
+class Treasury:
+    """All that is replicated about money, but for the balances."""
+
+    def __init__(self) -> None:
+        self.assets = AssetTable()
+        self.funding = Funding(self.assets)
+        self.busts = Busts()
+
+    def execute(
+        self, kind: int, count: int, body: bytes, instruments: InstrumentTable, bookings: Bookings
+    ) -> Generator[None, None, list[Outcome] | None]:
+        """Execute what follows the header of a batch, in pieces; None, and no change, if it is malformed."""
+        try:
+            requests = _UNPACK[kind](body)
+        except ValueError:
+            return None
+        if count != (len(requests) if kind == KIND_FUNDING else 1):
+            return None
+        if kind == KIND_ASSET:
+            return [self.assets.define(*requests)]
+        if kind == KIND_INSTRUMENT_ASSETS:
+            return [Outcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
+        if kind == KIND_BUST:
+            fills, cover = requests
+            return [self.busts.execute(fills, cover, instruments, bookings)]
+        outcomes = []
+        for position, request in enumerate(requests):
+            if position and not position % _REQUESTS_PER_STEP:
+                yield
+            outcomes.append(self.funding.execute(request, position, bookings))
+        return outcomes
+
+    def freeze(self) -> Iterator[bytes]:
+        """The present state, as snapshots have it, in chunks that any thread may read."""
+        return chain((self.assets.pack(),), self.funding.freeze(), (self.busts.pack(),))
+
+    def load(self, take: Callable[[int], bytes], last_trade_id: int) -> None:
+        """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        self.assets.load(take)
+        self.funding.load(take)
+        self.busts.load(take, last_trade_id)
+
+    def verify(self, instruments: InstrumentTable, books: Books) -> Iterator[None]:
+        """Raise ValueError unless the books agree with assets and withdrawals; it yields after each piece of work.
+
+        Each asset is conserved, nothing is negative, and exactly the open withdrawals are reserved.
+        """
+        if not self.assets.totals:  # TEMPORARY
+            return
+        for instrument in instruments.all():
+            named = books.assets(instrument.number)
+            if named is not None and (
+                named != self.assets.fitted(named, instrument)
+                or named.base == named.quote
+                or not do_rates_fit(books, instrument.number, named)
+            ):
+                raise ValueError(f"instrument {instrument.number} cannot have {named}")
+        withdrawn: Counter[tuple[int, int]] = Counter()
+        for each in self.funding.open_withdrawals():
+            withdrawn[each.account, each.asset] += each.amount
+        totals = dict.fromkeys(self.assets.totals, 0)
+        for place, (account, asset, free, locked, reserved) in enumerate(books.all_balances(), 1):
+            is_sound = free >= 0 and locked >= reserved == withdrawn.pop((account, asset), 0)
+            if not is_sound or asset not in totals:
+                raise ValueError(
+                    f"account {account} cannot have {free} + {locked} of asset {asset}, {reserved} reserved"
+                )
+            totals[asset] += free + locked
+            if not place % _BALANCES_PER_STEP:
+                yield
+        for account, asset in withdrawn:
+            raise ValueError(f"account {account} has nothing of asset {asset} reserved for its withdrawals")
+        for asset, total in totals.items():
+            if total != (expected := self.assets.totals[asset]):
+                raise ValueError(
+                    f"the accounts have {total} of asset {asset}, of which {expected} was paid in and not out"
+                )
