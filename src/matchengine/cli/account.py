@@ -12,10 +12,8 @@ from rich.table import Table
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.limits_file import check_limits, read_limits
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, account_range, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, parse_accounts, whole
 from matchengine.cli.show import console, to_json
-from matchengine.exchange.grants import LAST_ACCOUNT
-from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.util.printable import json_line
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import LimitArguments, LimitsChange
@@ -73,7 +71,7 @@ def set_(
         positions (`matchengine instrument set ACME --positions`).
 
     """
-    accounts = _accounts(account)
+    accounts = parse_accounts(account)
     given = {
         "blocked": blocked,
         "group": group,
@@ -102,16 +100,6 @@ def set_(
 
     run(send())
     return Exit.OK
-
-
-def _accounts(text: str) -> range:
-    found = account_range(text)
-    if found is None:
-        raise ValueError(f"ACCOUNT {text[:40]!r} is not a whole number from 0 to {LAST_ACCOUNT}, or a range: 100-199")
-    accounts = range(found[0], found[1] + 1)
-    if not 1 <= len(accounts) <= MAX_ACCOUNTS:
-        raise ValueError(f"ACCOUNT {text} is not a rising range of up to {MAX_ACCOUNTS} accounts")
-    return accounts
 
 
 async def _warn_unless_booked(reader: ExchangeReader, symbol: str) -> None:

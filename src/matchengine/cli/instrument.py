@@ -8,10 +8,21 @@ from cyclopts import App
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.instrument_assets import (
+    Base,
+    FeeAccount,
+    FeeMode,
+    MaxFee,
+    Quote,
+    assets_of,
+    given_assets,
+    require_both,
+)
 from matchengine.cli.instrument_rules import set_, status
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
+from matchengine.errors import RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
@@ -28,13 +39,21 @@ def add(
     *,
     tick: str = "0.01",
     lot: str = "1",
+    base: Base = None,
+    quote: Quote = None,
+    fee_mode: FeeMode = None,
+    max_fee: MaxFee = None,
+    fee_account: FeeAccount = None,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
 ) -> int:
     """Create an instrument.
 
-    Example: `matchengine instrument add ACME --tick 0.01 --lot 1`
+    Example: `matchengine instrument add ACME --tick 0.01 --lot 1 --base ACME --quote USD`
+
+    A lot must be a whole number of the base asset's units, and tick times lot one of the quote asset's. Without assets,
+    orders need no funds.
 
     Parameters
     ----------
@@ -46,9 +65,22 @@ def add(
         The smallest quantity step; its number of decimals is that of all quantities.
 
     """
-    return _define(
-        addresses, tls, lambda client: client.add_instrument(symbol, tick, lot), symbol, "created", json=json
-    )
+    if assets := given_assets(locals()):
+        require_both(symbol, assets)
+
+    async def create(client: ExchangeClient) -> pb.AddInstrumentResponse:
+        created = await client.add_instrument(symbol, tick, lot)
+        if assets and created.instrument:
+            try:
+                await client.set_assets(symbol, **assets)
+            except RefusedError as error:
+                # It would trade without funds, and stand in the way of the corrected command.
+                undone = await client.delist_instrument(symbol)
+                state = "is listed without assets" if undone.reason else "is delisted again"
+                raise RefusedError(f"{symbol} {state}: {error}") from error
+        return created
+
+    return _define(addresses, tls, create, symbol, "created", json=json)
 
 
 @app.command
@@ -152,9 +184,10 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
     if json:
         print(to_json(found))
         return Exit.OK
-    table = Table("number", "symbol", "tick", "lot", "")
+    named = ("base", "quote") if any(map(assets_of, found.instruments)) else ()
+    table = Table("number", "symbol", "tick", "lot", *named, "")
     for each in found.instruments:
-        state = "delisted" if each.delisted else ""
-        table.add_row(str(each.instrument), each.symbol, each.tick_size, each.lot_size, state)
+        assets, state = (getattr(each.assets, name) for name in named), "delisted" if each.delisted else ""
+        table.add_row(str(each.instrument), each.symbol, each.tick_size, each.lot_size, *assets, state)
     console().print(table)
     return Exit.OK

@@ -10,6 +10,16 @@ from cyclopts import Parameter
 from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.instrument_assets import (
+    Base,
+    FeeAccount,
+    FeeMode,
+    MaxFee,
+    Quote,
+    assets_of,
+    given_assets,
+    require_both,
+)
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, to_json
@@ -58,8 +68,13 @@ def set_(
     cancel_beyond_band: bool | None = None,
     auction_time: Annotated[int | None, whole(0, _DAY_S)] = None,
     positions: bool | None = None,
-    maker_fee: Annotated[int | None, whole(0, 10**6)] = None,
+    maker_fee: Annotated[int | None, whole(-(10**6), 10**6)] = None,
     taker_fee: Annotated[int | None, whole(0, 10**6)] = None,
+    base: Base = None,
+    quote: Quote = None,
+    fee_mode: FeeMode = None,
+    max_fee: MaxFee = None,
+    fee_account: FeeAccount = None,
     pro_rata: bool | None = None,
     min_share: str | None = None,
     top_order: bool | None = None,
@@ -77,11 +92,13 @@ def set_(
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
-    """Begin a phase of an instrument, or set its limits and its day.
+    """Begin a phase of an instrument, or set its limits, its assets and its day.
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
     A limit of `""` and a time of `never` remove a rule. Times are UTC. See docs/risk.md and auctions.md.
+
+    Assets, the fee mode and the highest fee are set first, and need an empty book. See docs/money.md.
 
     Parameters
     ----------
@@ -116,7 +133,8 @@ def set_(
     positions
         Book every fill in the positions of both accounts.
     maker_fee
-        What the older order of a booked trade costs, in millionths of the notional.
+        What the older order of a trade costs, in millionths of the notional; below 0, a rebate. Fees need assets or
+        positions.
     taker_fee
         What the newer order costs.
     pro_rata
@@ -156,16 +174,23 @@ def set_(
         rules["phase"] = pb.Phase.Value(f"PHASE_{phase.upper().replace('-', '_')}")
     if auction_time is not None:
         rules["auction_time"] = auction_time * _SECOND_NS
-    if not rules and not cancel_orders:
+    assets = given_assets(given)
+    if not (rules or assets or cancel_orders):
         complain("give at least one rule, for example --phase halted")
         return Exit.USAGE
-    run(_send(ExchangeClient(addresses, tls=tls, name="instrument"), symbol, rules, cancel_orders=cancel_orders))
+
+    async def send() -> None:
+        async with ExchangeClient(addresses, tls=tls, name="instrument") as client:
+            if assets:
+                async with ExchangeReader(addresses, tls=tls) as reader:
+                    wanted = assets_of((await reader.instrument_status(symbol)).instrument) | assets
+                require_both(symbol, wanted)
+                await client.set_assets(symbol, **wanted)
+            if rules or cancel_orders:
+                await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("RuleArguments", rules))
+
+    run(send())
     return Exit.OK
-
-
-async def _send(client: ExchangeClient, symbol: str, rules: dict[str, Any], *, cancel_orders: bool) -> None:
-    async with client:
-        await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("RuleArguments", rules))
 
 
 def status(
@@ -241,6 +266,7 @@ def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
         rows.append(("auction now", f"{status.auction_quantity} @ {status.auction_price}"))
         side = {pb.SIDE_BUY: " to buy", pb.SIDE_SELL: " to sell"}.get(status.surplus_side, "")
         rows.append(("left over", f"{status.surplus}{side}"))
+    rows += [(name.replace("_", " "), str(value)) for name, value in assets_of(status.instrument).items()]
     for field, value in status.rules.ListFields():
         if field.name.endswith("_at"):
             rows.append((field.name.replace("_", " "), clock(value)))

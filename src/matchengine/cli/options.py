@@ -9,6 +9,8 @@ from typing import Annotated, TypeAlias
 from cyclopts import Parameter, Token
 
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.exchange.layout import MAX_ACCOUNTS
 
 DEFAULT_ADDRESSES = "127.0.0.1:50051"
 DEFAULT_WEB_KEYS = Path("web-keys.json")
@@ -64,6 +66,17 @@ def account_range(text: str) -> tuple[int, int] | None:
     parts = text.split("-")
     is_valid = all(part.isascii() and part.isdigit() and len(part) <= 10 and int(part) < 2**32 for part in parts)
     return (int(parts[0]), int(parts[-1])) if is_valid and len(parts) <= 2 else None
+
+
+def parse_accounts(text: str) -> range:
+    """The accounts of the argument ACCOUNT, which is one or a range."""
+    found = account_range(text)
+    if found is None:
+        raise ValueError(f"ACCOUNT {text[:40]!r} is not a whole number from 0 to {LAST_ACCOUNT}, or a range: 100-199")
+    accounts = range(found[0], found[1] + 1)
+    if not 1 <= len(accounts) <= MAX_ACCOUNTS:
+        raise ValueError(f"ACCOUNT {text} is not a rising range of up to {MAX_ACCOUNTS} accounts")
+    return accounts
 
 
 def _order_name(low: int) -> Parameter:

@@ -18,6 +18,7 @@ from matchengine.cli.options import (
     DEFAULT_ADDRESSES,
     Account,
     Addresses,
+    Flag,
     Json,
     OptionalOrderName,
     OrderName,
@@ -72,15 +73,18 @@ SelfTradeName: TypeAlias = Literal["allowed", "cancel-newest", "cancel-oldest", 
 def submit(
     symbol: str,
     side: Literal["buy", "sell"],
-    quantity: str,
+    quantity: str = "",
     /,
     price: str | None = None,
     *,
+    amount: str = "",
     id: Annotated[OrderName | None, Parameter(name="--id")] = None,  # noqa: A002 - the option's name
     tif: Literal["gtc", "ioc", "fok", "day", "opening", "close"] = "gtc",
     until: datetime | None = None,
     stop: str = "",
+    take_profit: Flag = False,
     trail: str = "",
+    activation: str = "",
     peg: Literal["primary", "market", "midpoint"] | None = None,
     offset: str = "",
     floating: Annotated[bool, Parameter(negative="")] = False,
@@ -110,18 +114,24 @@ def submit(
         A decimal number.
     price
         The limit price, a decimal number. Without a price the order is a market order.
+    amount
+        In the place of a market order's quantity: trade for at most this much, such as `100.00`. Fees come on top.
     id
         The order's client id, a number or a text of up to 36 characters, unique among the account's open orders.
         The default is the current time in nanoseconds.
     tif
-        Time in force: good till cancel, immediate or cancel, fill or kill, until midnight (UTC), or for one
-        auction only.
+        Time in force: good till cancel, immediate or cancel, fill or kill, for the trading day, or for one
+        auction only. A market order takes part in an auction with `day`, `opening` or `close`.
     until
         Cancel the order at this time, for example `2026-12-24T16:00`, in UTC.
     stop
         Wait until the last trade has reached this price.
+    take_profit
+        The price has to move in the order's favour to `stop`: a sell waits until it has risen there.
     trail
         Let the stop price follow the last trade at this distance, such as `0.50` or `1.5%`; in the place of `stop`.
+    activation
+        Begin to trail when a trade has reached this price.
     peg
         Take the best price of the order's side, of the other side, or the midpoint; `price` is then the limit.
     offset
@@ -142,9 +152,14 @@ def submit(
     """
     if until is not None and tif != "gtc":
         raise ValueError(f"--until: the order ends at that time, so it cannot be --tif {tif} as well; give one of them")
+    if bool(quantity) == bool(amount) or (amount and (price or peg)):
+        raise ValueError("submit: give either a QUANTITY, or for a market order an --amount")
     terms = OrderTerms(
+        amount=amount,
         stop_price=stop,
+        take_profit=take_profit,
         trail=trail,
+        activation_price=activation,
         display_quantity=display,
         min_quantity=min,
         post_only=post_only,
@@ -172,7 +187,7 @@ def submit(
             symbol, way, quantity, price or "", cl_ord_id=name, time_in_force=_TIMES_IN_FORCE[tif], **terms
         )
 
-    sent = f"{side} {quantity} {symbol}" + (f" @ {price}" if price else "")
+    sent = f"{side} {symbol} for {amount}" if amount else f"{side} {quantity} {symbol}" + f" @ {price}" * bool(price)
     return OrderClient(addresses, tls, account, "submit").show(send, as_json=json, sent=printable(sent))
 
 
@@ -296,6 +311,7 @@ def replace(
     quantity: str = "",
     price: str = "",
     *,
+    stop: str = "",
     new_id: OptionalOrderName = 0,
     post_only: Annotated[bool, Parameter(negative="")] = False,
     self_trade: SelfTradeName = "allowed",
@@ -318,6 +334,8 @@ def replace(
         The new total quantity, including what has been executed; a decimal number.
     price
         The new limit price, a decimal number.
+    stop
+        The new stop price of an order that waits for one.
     new_id
         A new client id for the order; 0 keeps the old one.
     post_only
@@ -326,13 +344,13 @@ def replace(
         What happens where the changed order meets one of its account. Its earlier choice does not count.
 
     """
-    if not (quantity or price):
-        raise ValueError("replace: give a new quantity, a new price, or both")
+    if not (quantity or price or stop):
+        raise ValueError("replace: give a new quantity, a new price, or both, or a new --stop")
 
     async def send(client: ExchangeClient) -> list[pb.Report]:
         symbol, choice = await _symbol_of(addresses, tls, account, id), _SELF_TRADES[self_trade]
         return await client.replace(
-            symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice
+            symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice, stop_price=stop
         )
 
     return OrderClient(addresses, tls, account, "replace").show(send, as_json=json)
@@ -437,7 +455,7 @@ class OrderClient(ExchangeClient):
                 reports = await call(self)
                 if show_reports(reports, as_json=as_json, sent=sent):
                     return Exit.OK
-                if words := await self._explain(reports[0].reason):
+                if words := reports[0].text or await self._explain(reports[0].reason):
                     complain(f"{reports[0].reason}: {words}")
                 return Exit.FAILED
 

@@ -26,6 +26,7 @@ _EXEC_TYPES: Final = {
     "C": "expired",
     "D": "restated",
     "F": "trade",
+    "H": "busted",
     "L": "triggered",
 }
 _ORD_STATUSES: Final = {
@@ -37,6 +38,7 @@ _ORD_STATUSES: Final = {
     "C": "expired",
 }
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: "", pb.SIDE_BUY: "buy ", pb.SIDE_SELL: "sell "}
+_LIQUIDITIES: Final = {pb.LIQUIDITY_MAKER: ("maker",), pb.LIQUIDITY_TAKER: ("taker",)}
 #: Width of a table that is written to a file or a pipe.
 _WIDE: Final = 160
 _REJECTED: Final = ("8", "9")
@@ -61,6 +63,8 @@ def show_reports(reports: Sequence[pb.Report], *, as_json: bool, sent: str = "")
 def _report_line(report: pb.Report, sent: str) -> str:
     if report.exec_type == "r":
         return f"{report.canceled_orders} orders canceled"
+    if report.exec_type == "M":
+        return _movement_line(report)
     what = _EXEC_TYPES.get(report.exec_type, report.exec_type)
     words = [f"{what:<15} order {_name_of(report) or report.orig_text_id or report.orig_cl_ord_id}"]
     if report.order_id:
@@ -70,19 +74,26 @@ def _report_line(report: pb.Report, sent: str) -> str:
     elif report.symbol:
         # Market orders have no price, and neither have orders that follow the book without a limit.
         words.append(f"{_SIDES[report.side]}{report.symbol}" + (f" @ {report.price}" if report.price else ""))
-    if report.exec_type == "F":
+    if report.exec_type in ("F", "H"):
         words.append(f"{report.last_qty} @ {report.last_px}, trade {report.trade_id}")
-    if report.exec_type not in _REJECTED:
+    if report.exec_type not in (*_REJECTED, "H"):
         words.append(f"leaves {report.leaves_qty or '0'}, cum {report.cum_qty or '0'}")
     if report.position:
         words.append(f"position {report.position}")
-    if report.fee:
-        words.append(f"fee {report.fee}")
-    if report.liquidity in (pb.LIQUIDITY_MAKER, pb.LIQUIDITY_TAKER):
-        words.append("maker" if report.liquidity == pb.LIQUIDITY_MAKER else "taker")
+    # Scripts read the lines of answers, which have no sequence; without assets they end as in earlier releases.
+    if report.fee_asset or report.sequence:
+        words += [f"fee {report.fee} {report.fee_asset}".rstrip()] * bool(report.fee)
+        words += _LIQUIDITIES.get(report.liquidity, ())
     if report.reason:
         words.append(report.reason)
     return "  ".join(words)
+
+
+def _movement_line(report: pb.Report) -> str:
+    change, balance = report.change, report.balances[0]
+    kind = _words(pb.ChangeKind.Name(change.kind).removeprefix("CHANGE_KIND_"))
+    cause = f"{change.source} {change.number}" if change.source else f"trade {report.trade_id}"
+    return f"{kind:<15} {change.amount} {balance.asset}, {cause}  free {balance.free}, locked {balance.locked}"
 
 
 def _name_of(order: pb.Report | pb.OrderResponse) -> int | str:
@@ -140,6 +151,7 @@ def _price_and_attributes(order: pb.OrderResponse) -> str:
     if order.found:
         # A stop price moves and is reached, and the other leg ends, without a change of the attributes.
         shown.stop_price, shown.trail, shown.partner = order.stop_price, order.trail, 0
+        shown.take_profit, shown.activation_price = order.take_profit, order.activation_price
     prices = [order.price or "market"]
     if order.peg:
         prices, shown.peg, shown.floating = [_peg(order), order.price], pb.PEG_NONE, False
@@ -161,8 +173,9 @@ def attributes(report: pb.Report) -> list[str]:
     found = (
         report.peg and f"peg {_peg(report)}",
         report.floating and "floating",
-        report.stop_price and f"stop {report.stop_price}",
+        report.stop_price and f"{'take profit' if report.take_profit else 'stop'} {report.stop_price}",
         report.trail and f"trail {report.trail}",
+        report.activation_price and f"from {report.activation_price}",
         report.display_quantity and f"showing {report.display_quantity}",
         report.min_quantity and f"at least {report.min_quantity}",
         time_in_force,

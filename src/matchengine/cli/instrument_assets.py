@@ -1,0 +1,48 @@
+"""The options with which ``matchengine instrument add`` and ``set`` name assets, and how those are shown."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final, Literal, TypeAlias
+
+from cyclopts import Parameter
+
+from matchengine.cli.options import whole
+from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.exchange.types import WHOLE_RATE
+from matchengine.v1 import exchange_pb2 as pb
+
+Base: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
+Quote: TypeAlias = Annotated[str | None, Parameter(help="The asset that it is paid with. Neither ever changes.")]
+FeeMode: TypeAlias = Annotated[
+    Literal["quote", "received"] | None,
+    Parameter(help="Fees are paid in the quote asset, as at first, or out of what each side receives."),
+]
+MaxFee: TypeAlias = Annotated[
+    int | None,
+    whole(0, WHOLE_RATE),
+    Parameter(help="The highest fee in the quote asset that may be set, in millionths; at first 0. A buy holds it."),
+]
+FeeAccount: TypeAlias = Annotated[
+    int | None, whole(0, LAST_ACCOUNT), Parameter(help="It gets the fees, and pays the rebates; at first 0.")
+]
+
+_NAMES: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
+
+
+def given_assets(options: dict[str, Any]) -> dict[str, Any]:
+    """Those of a command's options that are about assets, and were given."""
+    return {name: options[name] for name in _NAMES if options[name] is not None}
+
+
+def assets_of(instrument: pb.Instrument) -> dict[str, Any]:
+    """The same for what an instrument has."""
+    if not instrument.HasField("assets"):
+        return {}
+    found = {name: getattr(instrument.assets, name) for name in _NAMES}
+    return found | {"fee_mode": "received" if found["fee_mode"] == pb.FEE_MODE_RECEIVED else "quote"}
+
+
+def require_both(symbol: str, assets: dict[str, Any]) -> None:
+    """Raise ValueError unless the base and the quote asset are named."""
+    if missing := [f"--{name}" for name in ("base", "quote") if name not in assets]:
+        raise ValueError(f"{symbol} has no assets yet; give {' and '.join(missing)} as well")
