@@ -161,6 +161,14 @@ groups:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} away from the cluster's time"
           action: Check the time service (NTP) of all nodes. This one votes, but does not lead until its clock is right.
 
+      - alert: MatchengineTimeAhead
+        expr: matchengine_exchange_time_ahead_seconds > 5
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "The exchange's time on {{ $labels.instance }} is {{ $value | humanizeDuration }} ahead, and stands still"
+          action: Set the clocks of all nodes, then run `matchengine time repair`.
+
       - alert: MatchengineCertificateExpires
         expr: matchengine_certificate_expiry_timestamp_seconds - time() < 28 * 86400
         labels: {severity: warning}

@@ -127,6 +127,10 @@ CASES = {
         {'process_open_fds{instance="a"}': "90x40", 'process_max_fds{instance="a"}': "1024x40"},
     ),
     "WrongClock": (three("clock_offset_seconds", "0x40", "-90x40"), three("clock_offset_seconds", "0x40", "0.5x40")),
+    "TimeAhead": (
+        three("exchange_time_ahead_seconds", "90x40", "90x40"),
+        three("exchange_time_ahead_seconds", "0x40", "2x40"),
+    ),
     "CertificateExpires": (expires_in(days=27), expires_in(days=29)),
     "CertificateExpiresSoon": (expires_in(days=-1), expires_in(days=4)),
 }

@@ -31,6 +31,7 @@ VIEWER = {
     "matchengine.v1.MarketData": {"Depth", "Quote", "Instruments", "InstrumentStatus", "Totals", "Assets"},
     "matchengine.v1.Feeds": {"Book", "BookByOrder", "Trades", "InstrumentStatus"},
     "matchengine.v1.Journal": {"Trades", "Candles", "Status"},
+    "matchengine.v1.TradingTime": {"Calendars", "ExchangeTime"},
     "matchengine.v1.Machine": {"Query"},
     "matchengine.v1.Cluster": {"Status"},
     "RaftAdmin": {"AppliedIndex", "GetConfiguration", "LastContact", "LastIndex", "Leader", "State", "Stats"},

@@ -54,6 +54,10 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
         "ChangeGatewaySessions AddAsset SetAssets",
     },
+    "matchengine.v1.TradingTime": {
+        _VIEWER: "Calendars ExchangeTime",
+        _ADMIN: "SetCalendar AssignCalendar RemoveCalendar RepairTime",
+    },
     "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
     "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
     "matchengine.v1.Cluster": {_VIEWER: "Status", _ADMIN: "Upgrade Backup Trace"},

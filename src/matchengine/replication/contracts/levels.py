@@ -27,6 +27,8 @@ COMPRESSED_COMMANDS: Final = 3
 KEYED_COMMANDS: Final = 4
 #: The cluster has an identity.
 CLUSTER_IDENTITY: Final = 4
+#: An operator can set the time of the sessions back.
+TIME_REPAIR: Final = 4
 #: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 4
 #: A snapshot has two bytes for a level.

@@ -20,6 +20,7 @@ At level 0 both are MALFORMED.  EXPIRE belongs to level 0 and closes nothing fro
 COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`sessions.grouped`.
 COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`util.compression`.
 From library level 4 on, a command of any kind may have an idempotency key; see :mod:`sessions.keyed`.
+REPAIR_TIME, from that level on, sets the time of the sessions back to the entry's stamp.
 
 RAISE_LEVELS is the only envelope of version 2, so that a version from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
@@ -73,6 +74,7 @@ class EnvelopeKind(IntEnum):
     END_SESSIONS = 8
     COMMANDS = 9
     COMPRESSED_COMMAND = 10
+    REPAIR_TIME = 11
 
 
 class SessionStatus(IntEnum):
@@ -166,6 +168,11 @@ def expanded_size(data: bytes) -> int:
 def close_envelope(session_id: int) -> bytes:
     """The entry with which a client ends its session."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.CLOSE, 0, session_id, 0, 0)
+
+
+def repair_time_envelope() -> bytes:
+    """The entry that ends the effect of stamps from a clock that was ahead."""
+    return ENVELOPE.pack(VERSION, EnvelopeKind.REPAIR_TIME, 0, 0, 0, 0)
 
 
 def keep_alive_envelope(session_id: int) -> bytes:

@@ -94,6 +94,14 @@ class FirstAnswers:
         self.kept[first.name] = first
         self._bytes += _OVERHEAD_BYTES + len(first.answer)
 
+    def turn_back(self, now_ns: int) -> None:
+        """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
+        self.forgotten_ns = min(self.forgotten_ns, now_ns)
+        self.kept = OrderedDict(
+            (name, FirstAnswer(name, min(it.made_ns, now_ns + MAX_AHEAD_NS), min(it.executed_ns, now_ns), it.answer))
+            for name, it in self.kept.items()
+        )
+
     def _must_forget(self, now_ns: int) -> bool:
         oldest = next(iter(self.kept.values()))
         return self._bytes > self._limits.first_answers_bytes or now_ns - oldest.executed_ns > KEPT_NS

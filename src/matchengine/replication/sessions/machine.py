@@ -19,6 +19,7 @@ from matchengine.replication.contracts.levels import (
     KEYED_COMMANDS,
     MAX_LEVEL,
     SESSION_RULES,
+    TIME_REPAIR,
     Levels,
     newest_levels,
 )
@@ -100,7 +101,7 @@ class SessionMachine:
 
     @property
     def time(self) -> int:
-        """The greatest stamp of all entries, in nanoseconds since the epoch: equal on all replicas, and never falls."""
+        """The greatest stamp since the last repair, in nanoseconds since the epoch: equal on all replicas."""
         return self._table.now
 
     @property
@@ -259,7 +260,15 @@ class SessionMachine:
             return self._grouped(entry)
         if kind == EnvelopeKind.COMPRESSED_COMMAND and self.levels.library >= COMPRESSED_COMMANDS:
             return self._compressed(entry)
+        if kind == EnvelopeKind.REPAIR_TIME and self.levels.library >= TIME_REPAIR:
+            return self._repair_time(entry.appended_at)
         return self._manage(kind, session_id, sequence, data[ENVELOPE.size :], entry.index)
+
+    def _repair_time(self, stamp: int) -> Answer:
+        if 0 < stamp < self._table.now:
+            self._table.now = stamp
+            self._first_answers.turn_back(stamp)
+        return encode_answer(SessionStatus.OK)
 
     def _manage(self, kind: int, session_id: int, sequence: int, payload: bytes, index: int) -> Answer:
         """The answer to an entry that has no command."""

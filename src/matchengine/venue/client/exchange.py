@@ -7,6 +7,7 @@ import logging
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from datetime import date
 from typing import Any, Final, Literal, TypeAlias, Unpack
 
 import grpc
@@ -19,7 +20,9 @@ from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import trading_time_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import (
     LimitArguments,
@@ -570,7 +573,55 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             request.covering_account = whole_number("covering_account", covering_account)
         _require_done(await self._alone("Bust", request, f"trade {trade_id} may still be busted"))
 
-    async def _alone(self, method: str, request: Any, doubt: str) -> Any:
+    # --- time ------------------------------------------------------------------------------
+
+    async def set_calendar(
+        self,
+        name: str,
+        *,
+        phases: Sequence[str],
+        time_zone: str = "UTC",
+        weekdays: Sequence[str] = (),
+        holidays: Sequence[date | str] = (),
+        half_days: Sequence[date | str] = (),
+        half_day_phases: Sequence[str] = (),
+    ) -> None:
+        """Add a calendar, or replace its definition; see docs/calendars.md.  An equal one changes nothing.
+
+        ``phases`` are such as ``["09:30 continuous", "16:00 closed"]``.  RefusedError names what is not valid.
+        """
+        definition = trading_time_pb2.CalendarDefinition(
+            time_zone=time_zone,
+            phases=_texts("phases", phases),
+            weekdays=_texts("weekdays", weekdays),
+            holidays=_texts("holidays", holidays),
+            half_days=_texts("half_days", half_days),
+            half_day_phases=_texts("half_day_phases", half_day_phases),
+        )
+        await self._change_calendar(
+            "SetCalendar", trading_time_pb2.SetCalendarRequest(name=name, definition=definition)
+        )
+
+    async def assign_calendar(self, name: str, symbols: Sequence[str]) -> None:
+        """Let instruments follow a calendar, or none if ``name`` is empty; RefusedError for an unknown one."""
+        request = trading_time_pb2.AssignCalendarRequest(name=name, symbols=_texts("symbols", symbols))
+        await self._change_calendar("AssignCalendar", request)
+
+    async def remove_calendar(self, name: str) -> None:
+        """Remove a calendar, if there is one; RefusedError while instruments follow it."""
+        await self._change_calendar("RemoveCalendar", trading_time_pb2.RemoveCalendarRequest(name=name))
+
+    async def _change_calendar(self, method: str, request: Any) -> None:
+        response = await self._alone(method, request, "the calendars may still change", TradingTimeStub)
+        if response.refusal:
+            raise RefusedError(f"calendar {request.name!r}: {response.refusal}")
+
+    async def repair_time(self) -> int:
+        """Set an exchange time that is ahead back to the nodes' clocks; returns by how many nanoseconds, or 0."""
+        request = trading_time_pb2.RepairTimeRequest()
+        return int((await self._alone("RepairTime", request, "time may still be set back", TradingTimeStub)).set_back)
+
+    async def _alone(self, method: str, request: Any, doubt: str, stub: Any = OrderEntryStub) -> Any:
         """The response to a command that is not part of the stream.
 
         ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
@@ -579,7 +630,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
             request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
             try:
-                return await getattr(OrderEntryStub(channel), method)(request, timeout=ATTEMPT_S)
+                return await getattr(stub(channel), method)(request, timeout=ATTEMPT_S)
             except grpc.aio.AioRpcError as error:
                 if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
                     raise
@@ -603,6 +654,12 @@ def _doubt_about(request: pb.FundRequest) -> str:
 def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
     if response.reason:
         raise RefusedError(f"{response.reason}: {response.text}")
+
+
+def _texts(field: str, values: Sequence[object]) -> list[str]:
+    if isinstance(values, str):
+        raise TypeError(f"{field}: {values!r:.60} is one text, and not a list of them")
+    return [*map(str, values)]
 
 
 def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:

@@ -14,8 +14,9 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1 import journal_pb2
+from matchengine.v1 import journal_pb2, trading_time_pb2
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
+from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client.arguments import (
     Duration,
     PageArguments,
@@ -211,6 +212,16 @@ class ExchangeReader:
         """Which accounts a trader may act for, or all traders."""
         request = pb.GrantsRequest(trader=trader)
         return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
+
+    async def calendars(self, name: str = "") -> trading_time_pb2.CalendarsResponse:
+        """One calendar with its next instants, or all of them, each with the first."""
+        request = trading_time_pb2.CalendarsRequest(name=name)
+        return await self._reads.read(lambda stub: stub.Calendars(request, timeout=ATTEMPT_S), TradingTimeStub)
+
+    async def exchange_time(self) -> trading_time_pb2.ExchangeTimeResponse:
+        """The time of the exchange, and how far it is ``ahead`` of the nodes' clocks."""
+        request = trading_time_pb2.ExchangeTimeRequest()
+        return await self._reads.read(lambda stub: stub.ExchangeTime(request, timeout=ATTEMPT_S), TradingTimeStub)
 
     async def assets(self) -> list[pb.Asset]:
         """All assets, with their decimals."""

@@ -19,6 +19,7 @@ from matchengine.venue.server.market_data import add_market_data
 from matchengine.venue.server.node_exchange import add_exchange_metrics, recorded_exchange_of
 from matchengine.venue.server.order_entry import add_order_entry
 from matchengine.venue.server.subscribers import Subscribers
+from matchengine.venue.server.trading_time import add_trading_time
 
 if TYPE_CHECKING:
     import grpc
@@ -29,7 +30,7 @@ _add_exchange_machine: Final = machine_group(check_layout)
 
 
 def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-    """Sessions, Machine, OrderEntry, MarketData, Feeds and Journal, for the exchange inside a SessionMachine.
+    """Sessions, Machine, OrderEntry, MarketData, TradingTime, Feeds and Journal, for an exchange in sessions.
 
     An exchange that keeps no journal, which is any but a RecordedExchange, has neither of the last two.
     """
@@ -42,6 +43,7 @@ def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         *_add_exchange_machine(node, checked),
         *add_order_entry(node, checked),
         *add_market_data(node, checked),
+        *add_trading_time(node, checked),
         *_add_feeds_and_journal(node, checked),
     )
 

@@ -83,7 +83,12 @@ class InstrumentStatuses:
         is_continuous = engine.rule(number, Rule.PHASE) == Phase.CONTINUOUS
         trading = engine.day_statistics(number).volume if is_continuous else engine.book_sequence(number)
         # A phase may have begun and ended between two looks.
-        return (*rules, trading, 0 if exchange is None else exchange.phases.newest(instrument.symbol))
+        return (
+            *rules,
+            _phase_ends(engine, number),
+            trading,
+            0 if exchange is None else exchange.phases.newest(instrument.symbol),
+        )
 
 
 def with_phase_changes(
@@ -115,11 +120,15 @@ def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instru
     )
 
 
+def _phase_ends(engine: MatchingEngine, number: int) -> int:
+    return min(filter(None, (engine.rule(number, Rule.DUE), engine.calendars.next_phase(number))), default=0)
+
+
 def _status(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentStatusResponse:
     number, last = instrument.number, engine.last_price(instrument.number)
     status = pb.InstrumentStatusResponse(
         rules=wire_rules(engine, instrument),
-        phase_ends=engine.rule(number, Rule.DUE),
+        phase_ends=_phase_ends(engine, number),
         last_price=format_price(instrument, last) if last else "",
         exchange_time=engine.time,
         instrument=wire_instrument(engine, instrument),

@@ -15,6 +15,7 @@ from matchengine.replication.server.sessions import draw_session_id, sessions_of
 from matchengine.replication.sessions import SessionMachine, SessionStatus
 from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
+from matchengine.venue.trading_days import extensions
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
@@ -64,15 +65,15 @@ def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:
     return {reason.name: count for reason, count in reasons.items()}
 
 
-# --- order endings -------------------------------------------------------------------------
-# Lets orders end by time while no commands arrive, which would do it on their way.
+# --- passing time --------------------------------------------------------------------------
+# Lets orders end and phases begin while no commands arrive, which would do it on their way.
 
 _INTERVAL_S: Final = 0.25
 _NOTHING: Final = pack_batch(b"")
 
 
 async def end_orders(node: RaftNode) -> None:
-    """While this node leads, write an empty batch whenever an order should have ended; until cancelled."""
+    """While this node leads, extend calendars, and write an empty batch whenever something is due; until cancelled."""
     engine, requests = engine_of(node), SessionRequests(node, sessions_of(node))
     changed = asyncio.Event()
     node.on_leadership(lambda _: changed.set())
@@ -82,10 +83,16 @@ async def end_orders(node: RaftNode) -> None:
             changed.clear()
             await changed.wait()
             continue
-        if not (node.machine_is_readable and 0 < engine.next_end() <= time.time_ns()):
+        if not (node.machine_is_readable and (batches := _due_batches(engine, time.time_ns()))):
             continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
             opened = await requests.open("matchengine order endings", draw_session_id)
             if opened.status is SessionStatus.OK:
-                await (await requests.propose(SubmitRequest(session_id=opened.value, sequence=1), _NOTHING))
+                for done, batch in enumerate(batches):
+                    numbers = SubmitRequest(session_id=opened.value, sequence=done + 1, acknowledged=done)
+                    await (await requests.propose(numbers, batch))
                 await requests.close(opened.value)
+
+
+def _due_batches(engine: MatchingEngine, now: int) -> list[bytes]:
+    return extensions(engine.calendars, max(now, engine.time)) or ([_NOTHING] if 0 < engine.next_end() <= now else [])

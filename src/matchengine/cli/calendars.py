@@ -1,0 +1,242 @@
+"""``matchengine calendar``: when instruments trade."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated, Any, Final
+from zoneinfo import ZoneInfo
+
+from cyclopts import App
+from rich.table import Table
+
+from matchengine.cli.exits import Exit
+from matchengine.cli.loop import run
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
+from matchengine.cli.show import console, to_json
+from matchengine.util.user_files import read_toml
+from matchengine.v1 import trading_time_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.trading_days import TradingDays
+
+app = App(name="calendar", help="Say when instruments trade.", result_action="return_value")
+
+#: Instants that are shown after a change.
+_FEW: Final = 5
+
+
+@app.command(name="set")
+def set_(
+    name: str,
+    /,
+    *symbols: str,
+    file: Path | None = None,
+    time_zone: str | None = None,
+    phases: str | None = None,
+    weekdays: str | None = None,
+    holidays: str | None = None,
+    half_days: str | None = None,
+    half_day_phases: str | None = None,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Add a calendar, or replace its whole definition.
+
+    Example: `matchengine calendar set NYSE ACME --time-zone America/New_York --phases "09:30 continuous, 16:00 closed"`
+
+    A change puts its instruments into the phase of now. To repeat the command changes nothing. Lists are separated by
+    commas; docs/calendars.md has the rules.
+
+    Parameters
+    ----------
+    name
+        Its name: up to 32 printable ASCII characters.
+    symbols
+        Instruments that follow it from now on, beside those that do already.
+    file
+        A TOML file with the following options as keys, such as `time_zone`. An option counts instead of its key.
+    time_zone
+        Of the IANA database. The default is UTC.
+    phases
+        Local times in order, each with pre-open, opening-auction, continuous or closing-auction. The last one has
+        closed, or day-end for a market that stays open.
+    weekdays
+        Such as `mon,tue,wed`. The default is Monday to Friday for a market that closes, otherwise every day.
+    holidays
+        Dates without a trading day, such as `2027-12-25`. A trading day has the date on which it ends.
+    half_days
+        Dates that have other phases.
+    half_day_phases
+        Those phases.
+
+    """
+    lists = dict(zip(TradingDays.FIELDS[1:], (phases, weekdays, holidays, half_days, half_day_phases), strict=True))
+    given: dict[str, Any] = {} if time_zone is None else {"time_zone": time_zone}
+    given |= {field: text.split(",") if text else [] for field, text in lists.items() if text is not None}
+    stored = read_toml(file) if file else {}
+    try:
+        fields: dict[str, Any] = TradingDays(stored | given).fields()
+    except ValueError as error:
+        raise ValueError(f"{file}: {error}" if file and not given else str(error)) from None
+
+    async def change(client: ExchangeClient) -> None:
+        await client.set_calendar(name, **fields)
+        if symbols:
+            await client.assign_calendar(name, symbols)
+
+    _change(addresses, tls, change)
+    return show(name, count=_FEW, addresses=addresses, tls=tls, json=json)
+
+
+@app.command
+def assign(
+    name: str,
+    symbol: str,
+    /,
+    *symbols: str,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Let instruments follow a calendar.
+
+    Example: `matchengine calendar assign NYSE ACME GLOBEX`
+
+    They lose their daily times, and get the phase of now unless they are halted.
+
+    Parameters
+    ----------
+    name
+        The calendar.
+    symbol
+        An instrument.
+    symbols
+        More instruments.
+
+    """
+    if not name:
+        raise ValueError("NAME is empty; `matchengine calendar release` takes instruments off their calendars")
+    _change(addresses, tls, lambda client: client.assign_calendar(name, (symbol, *symbols)))
+    return show(name, count=_FEW, addresses=addresses, tls=tls, json=json)
+
+
+@app.command
+def release(
+    symbol: str, /, *symbols: str, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
+) -> int:
+    """Let instruments follow no calendar, and list the calendars.
+
+    Example: `matchengine calendar release ACME`
+
+    They stay in their phases, also if that is closed; `matchengine instrument set ACME --phase continuous` opens one.
+
+    Parameters
+    ----------
+    symbol
+        An instrument.
+    symbols
+        More instruments.
+
+    """
+    _change(addresses, tls, lambda client: client.assign_calendar("", (symbol, *symbols)))
+    return list_(addresses=addresses, tls=tls, json=json)
+
+
+@app.command
+def remove(name: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """Remove a calendar that no instrument follows, and list the others.
+
+    Example: `matchengine calendar remove NYSE`
+
+    Parameters
+    ----------
+    name
+        The calendar.
+
+    """
+    _read(addresses, tls, name)  # so that a wrong name is an error
+    _change(addresses, tls, lambda client: client.remove_calendar(name))
+    return list_(addresses=addresses, tls=tls, json=json)
+
+
+@app.command(name="list")
+def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """List all calendars.
+
+    Example: `matchengine calendar list`
+    """
+    found = _read(addresses, tls, "")
+    if json:
+        print(to_json(found))
+        return Exit.OK
+    table = Table("calendar", "time zone", "phase", "next", "instruments")
+    for each in found.calendars:
+        following = "".join(f"{_local(each, instant.time)} {instant.event}" for instant in each.instants)
+        table.add_row(each.name, each.definition.time_zone, each.phase, following, " ".join(each.symbols))
+    console().print(table)
+    return Exit.OK
+
+
+@app.command
+def show(
+    name: str,
+    /,
+    *,
+    count: Annotated[int, whole(0, 10_000)] = 20,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Show a calendar and its next instants, as they are in the log.
+
+    Example: `matchengine calendar show NYSE --count 10`
+
+    Parameters
+    ----------
+    name
+        The calendar.
+    count
+        How many instants to show. The log has those of four to five weeks.
+
+    """
+    if not name:
+        raise ValueError("NAME is empty; `matchengine calendar list` shows all calendars")
+    (calendar,) = _read(addresses, tls, name).calendars
+    del calendar.instants[count:]
+    if json:
+        print(to_json(calendar))
+        return Exit.OK
+    rows = [(field.name, value) for field, value in calendar.definition.ListFields()]
+    rows += [("instruments", calendar.symbols or "none"), ("phase", calendar.phase)]
+    summary = Table.grid(padding=(0, 2))
+    for field, value in rows:
+        summary.add_row(field.replace("_", " "), value if isinstance(value, str) else ", ".join(value))
+    instants = Table("local time", "UTC", "begins")
+    for instant in calendar.instants:
+        in_utc = datetime.fromtimestamp(instant.time // 10**9, UTC)
+        instants.add_row(_local(calendar, instant.time), f"{in_utc:%Y-%m-%d %H:%M:%S}", instant.event)
+    console().print(summary, instants)
+    return Exit.OK
+
+
+def _local(calendar: pb.Calendar, time_ns: int) -> str:
+    zone = ZoneInfo(calendar.definition.time_zone or "UTC")
+    return f"{datetime.fromtimestamp(time_ns // 10**9, zone):%a %Y-%m-%d %H:%M:%S %Z}"
+
+
+def _change(addresses: str, tls: str, call: Callable[[ExchangeClient], Awaitable[None]]) -> None:
+    async def change() -> None:
+        async with ExchangeClient(addresses, tls=tls, name="calendar") as client:
+            await call(client)
+
+    run(change())
+
+
+def _read(addresses: str, tls: str, name: str) -> pb.CalendarsResponse:
+    async def read() -> pb.CalendarsResponse:
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            return await reader.calendars(name)
+
+    return run(read())

@@ -1,0 +1,71 @@
+"""``matchengine time``: the time of the exchange, and its repair."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+from cyclopts import App
+
+from matchengine.cli.exits import Exit
+from matchengine.cli.loop import run
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.show import to_json
+from matchengine.v1 import trading_time_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+
+app = App(name="time", help="Show the time of the exchange, and repair it.", result_action="return_value")
+
+
+@app.command
+def show(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """Show how far the time of the exchange is ahead of the nodes' clocks.
+
+    Example: `matchengine time show`
+
+    Exit code 1 if it is ahead by more than a second. The time of an idle exchange is behind, which does no harm.
+    """
+
+    async def read() -> pb.ExchangeTimeResponse:
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            return await reader.exchange_time()
+
+    found = run(read())
+    if json:
+        print(to_json(found))
+    else:
+        print(f"exchange  {_moment(found.exchange_time)}\nclocks    {_moment(found.cluster_time)}")
+        remedy = f"ahead by {_length(found.ahead)}; `matchengine time repair` sets it back"
+        print(f"the exchange's time is {remedy if found.ahead else 'not ahead'}")
+    return Exit.FAILED if found.ahead else Exit.OK
+
+
+@app.command
+def repair(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """Set an exchange time that is ahead back to the nodes' clocks.
+
+    Example: `matchengine time repair`
+
+    Set the clocks first. What has expired stays expired, and reports keep their times. If the time is not ahead,
+    nothing changes.
+    """
+
+    async def change() -> int:
+        async with ExchangeClient(addresses, tls=tls, name="time") as client:
+            return await client.repair_time()
+
+    set_back = run(change())
+    if json:
+        print(f'{{"set_back": {set_back}}}')
+    elif set_back:
+        print(f"the exchange's time was set back by {_length(set_back)}")
+    else:
+        print("the exchange's time is not ahead of the nodes' clocks; nothing was changed")
+    return Exit.OK
+
+
+def _moment(time_ns: int) -> str:
+    return f"{datetime.fromtimestamp(time_ns // 10**9, UTC):%Y-%m-%dT%H:%M:%SZ}" if time_ns else "none yet"
+
+
+def _length(length_ns: int) -> str:
+    return str(timedelta(seconds=round(length_ns / 1e9)))

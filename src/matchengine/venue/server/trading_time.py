@@ -1,0 +1,185 @@
+"""The TradingTime service: calendars, and the repair of an exchange time that is ahead."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, is_name, pack_change
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, pack_batch
+from matchengine.exchange.layout import KIND_TIME, MAX_INSTRUMENTS
+from matchengine.exchange.levels import TRADING_DAYS
+from matchengine.exchange.types import Reason
+from matchengine.replication.contracts.levels import TIME_REPAIR
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
+from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
+from matchengine.replication.replica.clock_comparison import MAX_OFFSET_NS, offset_text
+from matchengine.replication.server.checks import check_numbering, require_at_most, require_level
+from matchengine.replication.server.errors import unary
+from matchengine.replication.server.sessions import sessions_of, wire_status
+from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
+from matchengine.replication.sessions.envelopes import repair_time_envelope
+from matchengine.util.answers import head
+from matchengine.v1 import trading_time_pb2 as pb
+from matchengine.v1.trading_time_pb2_grpc import TradingTimeServicer, add_TradingTimeServicer_to_server
+from matchengine.venue.server.market_data import find_instrument
+from matchengine.venue.server.node_exchange import engine_of
+from matchengine.venue.server.translation import require_reports
+from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.trading_days import EVENT_NAMES, TradingDays, stored_fields
+
+if TYPE_CHECKING:
+    import grpc
+
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.replication.host.raft_node import RaftNode
+
+logger = logging.getLogger(__name__)
+
+SERVICE: Final = "matchengine.v1.TradingTime"
+
+_POLL_S: Final = 5.0
+
+
+class TradingTimeService(TradingTimeServicer):
+    """See ``proto/matchengine/v1/trading_time.proto``."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._requests = SessionRequests(node, sessions_of(node))
+
+    @unary
+    async def Calendars(self, request: pb.CalendarsRequest) -> pb.CalendarsResponse:
+        """One calendar with its instants, or all."""
+        response = pb.CalendarsResponse(index=await self._node.read_index())
+        engine = engine_of(self._node)
+        if request.name and request.name not in engine.calendars.schedules:
+            raise NotFoundError(f"name: there is no calendar {request.name[: MAX_NAME_BYTES + 1]!r}")
+        for name in [request.name] if request.name else sorted(engine.calendars.schedules):
+            response.calendars.append(_wire_calendar(engine, name, None if request.name else 1))
+        return response
+
+    @unary
+    async def SetCalendar(self, request: pb.SetCalendarRequest) -> pb.CalendarChange:
+        """Add a calendar, or change it."""
+        _check_name(request.name)
+        try:
+            days = TradingDays({field.name: value for field, value in request.definition.ListFields()})
+        except ValueError as error:
+            raise InvalidArgumentError(str(error)) from None
+        engine = await self._prepare(request, "calendars")
+        packed = days.pack(CalendarAction.SET, request.name, max(time.time_ns(), engine.time))
+        return await self._change(request, packed, f"there are {MAX_CALENDARS} calendars, or time was just set back")
+
+    @unary
+    async def AssignCalendar(self, request: pb.AssignCalendarRequest) -> pb.CalendarChange:
+        """Let instruments follow a calendar, or none."""
+        if request.name:
+            _check_name(request.name)
+        require_at_most("symbols", len(request.symbols), MAX_INSTRUMENTS, "symbols")
+        engine = await self._prepare(request, "calendars")
+        numbers = [find_instrument(engine, symbol).number for symbol in request.symbols]
+        packed = pack_change(CalendarAction.ASSIGN, request.name, numbers)
+        return await self._change(request, packed, "there is no such calendar")
+
+    @unary
+    async def RemoveCalendar(self, request: pb.RemoveCalendarRequest) -> pb.CalendarChange:
+        """Forget a calendar."""
+        _check_name(request.name)
+        await self._prepare(request, "calendars")
+        packed = pack_change(CalendarAction.REMOVE, request.name)
+        return await self._change(request, packed, "instruments follow it; release them first")
+
+    @unary
+    async def ExchangeTime(self, _request: pb.ExchangeTimeRequest) -> pb.ExchangeTimeResponse:
+        """The time of the exchange beside that of the clocks."""
+        await self._node.read_index()
+        return _times(self._node)
+
+    @unary
+    async def RepairTime(self, request: pb.RepairTimeRequest) -> pb.RepairTimeResponse:
+        """Set the time of the sessions and that of the exchange back."""
+        await self._prepare(request, "the repair of time", library=TIME_REPAIR)
+        ahead = _times(self._node).ahead
+        if ahead:
+            await self._requests.ask(repair_time_envelope())
+        # The sequence is used in any case.
+        reply = await self._execute(request, pack_batch(b"", KIND_TIME) if ahead else pack_batch(b""))
+        if ahead and reply.status is SESSION_OK:
+            logger.warning("the exchange's time was set back; it was %(offset)s", {"offset": offset_text(ahead)})
+        return pb.RepairTimeResponse(sequence=request.sequence, status=wire_status(reply.status), set_back=ahead)
+
+    async def _prepare(self, request: NumberedRequest, what: str, library: int = 0) -> MatchingEngine:
+        """Check what all changes have in common; returns the engine with all that was committed."""
+        check_numbering(request.session_id, request.sequence, request.acknowledged)
+        await require_level(self._node, what, library=library, machine=TRADING_DAYS)
+        await self._node.read_index()
+        return engine_of(self._node)
+
+    async def _execute(self, request: NumberedRequest, packed: bytes) -> SessionAnswer:
+        return decode_answer((await (await self._requests.propose(request, packed))).result)
+
+    async def _change(self, request: NumberedRequest, packed: bytes, if_invalid: str) -> pb.CalendarChange:
+        """Propose a change; ``if_invalid`` is what INVALID_RULE means for it."""
+        reply = await self._execute(request, packed)
+        response = pb.CalendarChange(sequence=request.sequence, status=wire_status(reply.status))
+        if reply.status is SESSION_OK:
+            require_reports(request.sequence, reply.payload)
+            reason = refusal(head(reply.payload, ANSWER_HEADER_BYTES + REPORT_BYTES))
+            response.refusal = if_invalid if reason == Reason.INVALID_RULE.name else reason
+        return response
+
+
+def _check_name(name: str) -> None:
+    if not is_name(name):
+        rule = f"1 to {MAX_NAME_BYTES} printable ASCII characters without spaces"
+        raise InvalidArgumentError(f"name: {name[: MAX_NAME_BYTES + 1]!r} is not {rule}")
+
+
+def _wire_calendar(engine: MatchingEngine, name: str, most_instants: int | None) -> pb.Calendar:
+    schedule, instruments = engine.calendars.schedules[name], engine.instruments
+    calendar = pb.Calendar(
+        name=name,
+        symbols=[instruments[number - 1].symbol for number in engine.calendars.instruments(name)],
+        phase=EVENT_NAMES[schedule.phase],
+        instants=[pb.CalendarInstant(time=at, event=EVENT_NAMES[it]) for at, it in schedule.instants[:most_instants]],
+        until=schedule.until,
+    )
+    # A raw command can store any text.  Such a calendar is shown without a definition.
+    with contextlib.suppress(ValueError, TypeError):
+        calendar.definition.CopyFrom(pb.CalendarDefinition(**stored_fields(schedule.definition)))
+    return calendar
+
+
+def _times(node: RaftNode) -> pb.ExchangeTimeResponse:
+    clock = node.group.clock
+    # The sessions also get the stamps of entries without a command.
+    latest, now = max(engine_of(node).time, sessions_of(node).time), clock.read_ns() - (clock.offset_ns or 0)
+    ahead = latest - now if latest - now > MAX_OFFSET_NS else 0
+    return pb.ExchangeTimeResponse(exchange_time=latest, cluster_time=now, ahead=ahead)
+
+
+async def _warn_of_time_ahead(node: RaftNode) -> None:
+    """Say so once whenever this node leads an exchange whose time is ahead."""
+    was_ahead = False
+    while True:
+        await asyncio.sleep(_POLL_S)
+        ahead = _times(node).ahead if node.is_leader else 0
+        if ahead and not was_ahead:
+            text = "the exchange's time is %(offset)s, and stands still; run matchengine time repair"
+            logger.error(text, {"offset": offset_text(ahead)})
+        was_ahead = bool(ahead)
+
+
+def add_trading_time(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve calendars and the repair of time."""
+    if node.config.metrics:
+        text = "How far the exchange's time is ahead of the cluster's; 0 unless that is more than a second."
+        node.add_metric("exchange_time_ahead_seconds", text, lambda: _times(node).ahead / 1e9)
+    node.run_until_stopped(_warn_of_time_ahead(node))
+    add_TradingTimeServicer_to_server(TradingTimeService(node), server)
+    return (SERVICE,)
