@@ -7,28 +7,34 @@
     sessions   = u64 last epoch | u32 sessions of gateways
                  | (change that stores one, as in :mod:`matchengine.exchange.layout`)*, by name
     state      = u64 last order id | u64 last trade id | u32 instruments | definition* | sequences | rules | timers
-                 | limits | positions | client ids | grants | calendars | steps | unseen
-                 | orders of each instrument | waiting stop orders of each instrument | endings
+                 | limits | positions | client ids | instruments' assets | balances | grants | calendars | steps
+                 | unseen | orders of each instrument | waiting stop orders of each instrument | endings
                  | trailing stops of each instrument
     definition = as in the body of a kind-2 batch
     sequences  = (i64 sequence | i64 last price) of each instrument | u32 accounts | account*
     account    = u32 account | i64 sequence, in the order of the accounts' first reports
     rules      = u32 rules | (u32 instrument | u32 rule | i64 value)*, without those that are 0
     client ids = see :mod:`matchengine.exchange.client_ids`
+    instruments' assets = u32 count | (u32 instrument | u32 base | u32 quote | u32 fee account | u32 fee is received
+                 | u32 highest fee | u128 base per lot | u128 quote per tick times lot)*, by instrument
+    balances   = u32 count | (u32 account | u32 asset | u128 free | u128 reserved)*, by account and asset, without those
+                 where both are 0; what orders hold follows from the orders
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
     calendars  = see :mod:`matchengine.exchange.calendars`; from format 8 on
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
     block      = u16 orders | u16 terms | order* | terms*
-    order      = u64 order id | u64 cl_ord_id | u32 account | i64 key | i64 leaves | i64 cum
+    order      = u64 order id | u64 cl_ord_id | u32 account | i64 key | i64 leaves | i64 cum | u8 flags
     terms      = i64 display | i64 hidden | i64 limit | i32 self-trade prevention | i64 OCO leg's order id
+                 | i64 hold price
     limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
-    positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 5)*
+    positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6)*; the last one,
+                 the fees in the quote asset, is signed
     timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
     endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
-                      | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention
+                      | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention | u8 flags
     trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the first to be moved first
     recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders, by id
     a recorded order = u64 order id | i64 quantity | i64 entry time | i64 time of the last report | u8 parts
@@ -37,11 +43,14 @@
 The key is the price, or the stop price of a waiting order, and is negated for bids and for stops to sell.  An order
 whose ``cum`` is below 0 has terms, and has executed -1 - ``cum``.  If a waiting order was reached while orders were
 collected (from level 4 on), its key is that of the first stop price to be reached, and ``hidden`` is its own one.
+A take-profit order has the key of a stop of the other side.  Trailing stops that are not active come behind the others,
+buys first; their key is the activation price, negated for buys, and ``hidden`` is the distance.
 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
 endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
-3 has neither ``steps`` nor ``unseen``, format 4 has no ``sessions``, and format 7 has no ``recorded``.  Among
-the parts of a recorded order, 16 says that it has had fills that are not known.
+3 has neither ``steps`` nor ``unseen``, format 4 has no ``sessions``, and format 7 has no ``recorded``,
+assets, balances, flags, hold prices and sixth sums.  Among the parts of a recorded order, 16 says that it has had fills
+that are not known.
 
 The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time, statistics and
 ``recorded``, it does not depend on how commands were batched and stamped.
@@ -61,15 +70,19 @@ from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
-from matchengine.exchange.queries import DaySummary, Position
+from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
 from matchengine.exchange.treasury import Treasury
-from matchengine.exchange.types import MAX_RANGES, Limit, Rule
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
 #: opening has another number.
 AUCTION_ONLY: Final = 8
 OPENING_ONLY: Final = 9
+#: The flags of an order: it ends with the trading day, takes profit, or waits for its activation price.
+FOR_DAY: Final = 1
+TAKES_PROFIT: Final = 2
+NOT_ACTIVE: Final = 4
 
 _MAGIC: Final = b"MEXCHNGE"
 _HEADER: Final = Struct("<8sHq")
@@ -77,13 +90,9 @@ _COUNTERS: Final = Struct("<QQI")
 _COUNT: Final = Struct("<I")
 _COUNTS: Final = Struct("<HH")
 _BOOK: Final = Struct("<qq")
-#: Without the OCO leg, and the OCO leg.
-_TERMS: Final = Struct("<qqqi")
-_OCO_LEG: Final = Struct("<q")
 ENDING: Final = Struct("<Qq")
 TRAIL: Final = Struct("<Qqq")
 _TURN: Final = Struct("<q")
-UNSEEN: Final = Struct("<QQIIqqqqqBbBB")
 #: An account with its sequence, or with the time of its timer.
 ACCOUNT: Final = Struct("<Iq")
 RULE: Final = Struct("<IIq")
@@ -91,10 +100,12 @@ LIMIT: Final = Struct("<IIq")
 STEP: Final = Struct("<Iqq")
 POSITION: Final = Struct("<IIqqq")
 STATISTICS: Final = Struct("<Iqqqq")
-_SUM_BYTES: Final = 24
-_SUMS: Final = 5
-_WHOLE_POSITION: Final = Struct(POSITION.format + f"{_SUM_BYTES}s" * _SUMS)
+SUM_BYTES: Final = 24
+#: Without their flags.
 ORDER: Final = Struct("<QQIqqq")
+UNSEEN: Final = Struct("<QQIIqqqqqBbBB")
+ASSETS: Final = Struct("<IIIIII16s16s")
+BALANCE: Final = Struct("<II16s16s")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
@@ -102,6 +113,21 @@ RECORDED_PER_BLOCK: Final = 4096
 _MAX_COUNT: Final = 2**62 - 1
 _MAX_SUM: Final = 2**190 - 1
 _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
+
+
+def order_layout(level: int) -> Struct:
+    """The record of a displayed order or a stop."""
+    return Struct(ORDER.format + "B" * (level >= levels.TRADING_DAYS))
+
+
+def hidden_layout(level: int) -> Struct:
+    """The record of a hidden order."""
+    return Struct(UNSEEN.format + "B" * (level >= levels.TRADING_DAYS))
+
+
+def terms_layout(level: int) -> Struct:
+    """The record of an order's terms."""
+    return Struct("<qqqi" + "q" * (level >= levels.LINKED_ORDERS) + "q" * (level >= levels.BALANCES))
 
 
 def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
@@ -249,18 +275,44 @@ class ExchangeSnapshotReader:
     def positions(self) -> Iterator[tuple[int, int, Position]]:
         """(account, instrument, position) of all positions."""
         seen = set()
-        for account, instrument, *fields in self._records(_WHOLE_POSITION, levels.RULES_AND_LIMITS):
-            limits, sums = fields[:-_SUMS], [int.from_bytes(each, "little") for each in fields[-_SUMS:]]
+        layout = Struct(POSITION.format + f"{SUM_BYTES}s" * (6 if self.level >= levels.BALANCES else 5))
+        for account, instrument, *fields in self._records(layout, levels.RULES_AND_LIMITS):
+            limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
+            quote_fees = int.from_bytes(b"".join(fields[8:]), "little", signed=True)
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
-            if not is_new or min(limits) < 0 or max(sums) > _MAX_SUM:
+            if not is_new or min(limits) < 0 or max(*sums, abs(quote_fees)) > _MAX_SUM:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
-            yield account, instrument, Position(*sums, *limits)
+            yield account, instrument, Position(*sums, *limits, quote_fees)
 
     def client_ids(self) -> Iterator[bytes]:
         """Blocks of the records of all client ids that are texts."""
         return read_blocks(self._reader.take) if self.level >= levels.TEXT_IDS else iter(())
+
+    def instrument_assets(self) -> Iterator[tuple[int, InstrumentAssets]]:
+        """(instrument, assets) of all instruments that have them."""
+        last = 0
+        for instrument, base, quote, account, is_received, max_fee, *packed in self._records(ASSETS, levels.BALANCES):
+            per_lot, per_amount = units = [int.from_bytes(each, "little") for each in packed]
+            fits = 0 != base != quote != 0 and is_received <= 1 and max_fee <= WHOLE_RATE and account in self._accounts
+            if not (
+                fits and last < instrument <= self._instruments and 0 < min(units) <= max(units) < MAX_AMOUNT_UNITS
+            ):
+                raise ValueError(f"snapshot: instrument {instrument} cannot have the assets {base} and {quote}")
+            last = instrument
+            yield instrument, InstrumentAssets(base, quote, per_lot, per_amount, bool(is_received), max_fee, account)
+
+    def balances(self) -> Iterator[tuple[int, int, int, int]]:
+        """(account, asset, free, reserved) of all balances."""
+        last = 0, 0
+        for account, asset, *packed in self._records(BALANCE, levels.BALANCES):
+            free, reserved = (int.from_bytes(each, "little") for each in packed)
+            is_new = account in self._accounts and asset > 0 and (account, asset) > last
+            if not is_new or not 0 < free + reserved < MAX_AMOUNT_UNITS:
+                raise ValueError(f"snapshot: account {account} cannot have its balance of asset {asset}")
+            last = account, asset
+            yield account, asset, free, reserved
 
     def grants(self) -> Grants:
         """Which accounts traders may act for."""
@@ -302,7 +354,7 @@ class ExchangeSnapshotReader:
     def unseen(self) -> Iterator[bytes]:
         """The records of every block of hidden orders."""
         for count, _ in self._counts(levels.HIDDEN_ORDERS):
-            yield self._reader.take(count * UNSEEN.size)
+            yield self._reader.take(count * hidden_layout(self.level).size)
 
     def orders(self) -> Iterator[tuple[int, bytes, bytes]]:
         """(instrument, order records, terms records) of every block of the books."""
@@ -313,10 +365,10 @@ class ExchangeSnapshotReader:
         return self._orders(levels.ORDER_ATTRIBUTES)
 
     def _orders(self, from_level: int) -> Iterator[tuple[int, bytes, bytes]]:
-        size = _TERMS.size + (_OCO_LEG.size if self.level >= levels.LINKED_ORDERS else 0)
+        order, more = order_layout(self.level), terms_layout(self.level)
         for number in range(1, self._instruments + 1):
             for count, terms in self._counts(from_level):
-                yield number, self._reader.take(count * ORDER.size), self._reader.take(terms * size)
+                yield number, self._reader.take(count * order.size), self._reader.take(terms * more.size)
 
     def endings(self) -> Iterator[bytes]:
         """The records of every block of orders that end by time."""

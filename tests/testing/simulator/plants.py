@@ -15,7 +15,7 @@ from planting import nothing
 from matchengine.errors import MatchEngineError, RefusedError, SessionExpiredError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.snapshot import ORDER, ExchangeSnapshotReader
+from matchengine.exchange.snapshot import ExchangeSnapshotReader, order_layout
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
 from matchengine.replication.client.contracts import CallFailure
 from matchengine.replication.client.failover import SessionDriver
@@ -324,9 +324,10 @@ def execute_as_a_set(original: Callable[..., Any], self: MatchingEngine, *argume
 
 def orders_by_name(original: Callable[..., Any], reader: ExchangeSnapshotReader) -> Iterator[tuple[int, bytes, bytes]]:
     """Each level of a snapshot in the order of the clients' names."""
+    layout = order_layout(reader.level)
     for instrument, block, terms in original(reader):
-        orders = sorted(ORDER.iter_unpack(block), key=itemgetter(3, 1))
-        yield instrument, b"".join(ORDER.pack(*order) for order in orders), terms
+        orders = sorted(layout.iter_unpack(block), key=itemgetter(3, 1))
+        yield instrument, b"".join(layout.pack(*order) for order in orders), terms
 
 
 def passed_over(original: Callable[..., Any], reader: ExchangeSnapshotReader) -> Iterator[Any]:

@@ -21,7 +21,6 @@ INSTRUMENT_LIMITS: Final[dict[int, str]] = {
 }
 
 _SECOND_NS: Final = 10**9
-_MILLION: Final = 1_000_000
 
 
 class Accounts:
@@ -49,6 +48,16 @@ class Accounts:
                 self.excess.add(account)
             self.sequences[account] = 0
 
+    def has_room_for(self, account: int) -> bool:
+        """Whether an account is, or can be, among the first MAX_ACCOUNTS."""
+        return account not in self.excess if account in self.sequences else len(self.sequences) < MAX_ACCOUNTS
+
+    def next_sequence(self, account: int) -> int:
+        """Count a report of an account."""
+        self.admit(account)
+        self.sequences[account] += 1
+        return self.sequences[account]
+
     def set_timer(self, account: int, time: int) -> None:
         """Set when all orders of an account are cancelled; 0 for never."""
         if before := self._timer_of.pop(account, 0):
@@ -56,6 +65,10 @@ class Accounts:
         if time:
             self._timer_of[account] = time
             self.timers.add(time, account, account)
+
+    def all_timers(self) -> list[tuple[int, int]]:
+        """(account, time), the first one first."""
+        return [(account, self._timer_of[account]) for account in self.timers]
 
     # --- limits ----------------------------------------------------------------------------
 
@@ -104,21 +117,28 @@ class Accounts:
 
     # --- settle ----------------------------------------------------------------------------
 
-    def settle(self, order: Order, price: int, quantity: int, fee_rate: int) -> tuple[int, int] | None:
-        """Book a fill; returns its fee and what the account has bought less sold, or None if it can have no position.
-
-        The rate is in millionths of the notional, and the fee is rounded up.
-        """
+    def settle(self, order: Order, price: int, quantity: int, fee: int, quote_fee: int) -> tuple[int, int] | None:
+        """Book a fill; returns ``fee`` and what the account has bought less sold, or None if it has no position."""
         self.admit(order.account)
         if order.account in self.excess:
             return None
-        notional, old = price * quantity, self.position(order.account, order.instrument)
-        fee = -(-notional * fee_rate // _MILLION)
-        if order.side == BUY:
-            sums = {"bought": old.bought + quantity, "bought_amount": old.bought_amount + notional}
-        else:
-            sums = {"sold": old.sold + quantity, "sold_amount": old.sold_amount + notional}
-        new = self.positions[order.account, order.instrument] = msgspec.structs.replace(
-            old, fees=old.fees + fee, **sums
+        place = order.account, order.instrument
+        new = self.positions[place] = _with(
+            self.position(*place), order.side, quantity, price * quantity, fee, quote_fee
         )
         return fee, new.bought - new.sold
+
+    def unbook(self, place: tuple[int, int], side: int, lots: int, notional: int, fee: int, quote_fee: int) -> None:
+        """Take a fill out of the position of an account in an instrument, if that can contain it."""
+        if old := self.positions.get(place):
+            new = _with(old, side, -lots, -notional, -fee, -quote_fee)
+            if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.fees) >= 0:
+                self.positions[place] = new
+
+
+def _with(old: Position, side: int, lots: int, notional: int, fee: int, quote_fee: int) -> Position:
+    if side == BUY:
+        sums = {"bought": old.bought + lots, "bought_amount": old.bought_amount + notional}
+    else:
+        sums = {"sold": old.sold + lots, "sold_amount": old.sold_amount + notional}
+    return msgspec.structs.replace(old, fees=old.fees + fee, quote_fees=old.quote_fees + quote_fee, **sums)

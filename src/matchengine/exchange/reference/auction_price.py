@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Generator
+from itertools import chain
 from typing import Final
 
 from matchengine.exchange import levels
@@ -16,15 +17,16 @@ _NO_AUCTION: Final = AuctionResult(0, 0, 0, 0)
 
 
 def auction_result(book: OrderBook, level: int) -> Generator[None, None, AuctionResult]:
-    """What the displayed orders would trade together, with all parts of icebergs.
+    """What market orders and displayed orders would trade together, with all parts of icebergs.
 
     The largest volume counts, then the least surplus, then the side that has the surplus, then the last price; without
     one, the middle.  Prices off the tick table do not count, unless an order has them.
     """
-    if not 0 < book.best(SELL) <= book.best(BUY):
+    bid, ask = _best(book, BUY), _best(book, SELL)
+    if not 0 < ask <= bid:
         return _NO_AUCTION
-    bids, demand = yield from _running_sums(book, BUY)
-    asks, supply = yield from _running_sums(book, SELL)
+    bids, demand = yield from _running_sums(book, BUY, bid, ask)
+    asks, supply = yield from _running_sums(book, SELL, ask, bid)
 
     def rounded(price: int, side: int) -> int:
         return book.rules.rounded(price, side) if level >= levels.TICK_TABLES else price
@@ -54,16 +56,26 @@ def auction_result(book: OrderBook, level: int) -> Generator[None, None, Auction
     return AuctionResult(price, volume, abs(surplus), surplus and (BUY if surplus > 0 else SELL))
 
 
-def _running_sums(book: OrderBook, side: int) -> Generator[None, None, tuple[list[int], list[int]]]:
+def _best(book: OrderBook, side: int) -> int:
+    """The best price of a side, or 0.  Market orders count at one that passes all other orders and the last price."""
+    if not book.sides[side].at_market():
+        return book.best(side)
+    prices = book.best(side), abs(book.sides[opposite(side)].displayed.last_key()), book.last_price
+    return abs(min((price_key(side, price) for price in prices if price), default=0))
+
+
+def _running_sums(
+    book: OrderBook, side: int, best: int, other: int
+) -> Generator[None, None, tuple[list[int], list[int]]]:
     """The keys of a side's prices that cross the other side, and the quantity of the first 0, 1, 2... of them."""
-    displayed, last = book.sides[side].displayed, price_key(side, book.best(opposite(side)))
-    keys, sums = [], [0]
-    for key in displayed.ordered_keys():
-        if key > last:
+    displayed, keys, sums = book.sides[side].displayed, [], [0]
+    limits = ((key, displayed.at(key)) for key in displayed.ordered_keys())
+    for key, orders in chain([(price_key(side, best), book.sides[side].at_market())], limits):
+        if key > price_key(side, other):
             break
         keys.append(key)
         sums.append(sums[-1])
-        for order in displayed.at(key):
+        for order in orders:
             sums[-1] += order.leaves
             yield
     return keys, sums

@@ -13,18 +13,27 @@ from matchengine.exchange.books import BatchOutcome
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.layout import REPORT
-from matchengine.exchange.queries import AuctionResult, DaySummary, Level, OpenOrder, Position
+from matchengine.exchange.queries import (
+    AuctionResult,
+    Balance,
+    DaySummary,
+    InstrumentAssets,
+    Level,
+    OpenOrder,
+    Position,
+)
 from matchengine.exchange.reference import loading
 from matchengine.exchange.reference.auction_price import auction_result
 from matchengine.exchange.reference.command_flow import CommandFlow
 from matchengine.exchange.reference.frozen import FrozenState
-from matchengine.exchange.reference.matching import keep_reached_stops
+from matchengine.exchange.reference.funds import own_hold, paid_asset
 from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
 from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key
 from matchengine.exchange.reference.phases import OPENING
 from matchengine.exchange.reference.relisting import replace_book
 from matchengine.exchange.reference.reports import Reports, pack_update
 from matchengine.exchange.reference.state import State
+from matchengine.exchange.reference.stops import keep_reached_stops
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.exchange.types import Rule, UpdateAction
 
@@ -85,14 +94,14 @@ class ReferenceBooks:
         self.state.open_book().sequence = self.state.books[predecessor].sequence if predecessor else 0
 
     def delist(self, instrument: int) -> None:
-        self.state.books[instrument].rules.delist()
+        self.state.books[instrument].delist(self.state.level)
 
     def replace_instrument(self, instrument: int, units: Ratios, time: int) -> Generator[None, None, bool]:
         return _in_pieces(replace_book(self.state, self.state.books[instrument], units, time))
 
     def raise_level(self, level: int, time: int) -> None:
         state = self.state
-        begun, state.level = range(state.level + 1, level + 1), level
+        before, begun, state.level = state.level, range(state.level + 1, level + 1), level
         for book in state.books.values():
             # Snapshots of lower levels do not have them, so nodes may have seen different trades.
             if levels.STORED_STATISTICS in begun:
@@ -103,10 +112,60 @@ class ReferenceBooks:
             if levels.MARKED_OPENING_ORDERS in begun and book.rules[Rule.PHASE] in OPENING:
                 for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed):
                     order.is_for_opening = order.is_for_auction
+            if levels.TRADING_DAYS in begun:
+                # Those that have ended at midnight do not come back.
+                book.set_statistics(time, book.statistics(time, before))
+                book.plan_day(time, level)
         # Nodes know more or less of the open orders, depending on their last restore.  From now on all know the same.
         if levels.RECORDED_ORDERS in begun:
             for order in state.orders.values():
                 loading.forget_history(state, order, time)
+
+    def turn_back(self, time: int, by: int) -> Iterator[None]:
+        return _in_pieces(self._turn_back(time, by))
+
+    def _turn_back(self, time: int, by: int) -> Generator[None, None, None]:
+        state, timers = self.state, self.state.accounts.all_timers()
+        state.time = time
+        for account, at in timers:
+            state.accounts.set_timer(account, max(at - by, 1))
+            yield
+        for book in state.books.values():
+            book.set_statistics(time, book.statistics(time + by, state.level))
+            if end := book.rules[Rule.AUCTION_END]:
+                book.rules[Rule.AUCTION_END] = max(end - by, 1)
+            book.plan(time, state.level)
+            yield
+
+    # --- money -------------------------------------------------------------------------------
+
+    def set_assets(self, instrument: int, assets: InstrumentAssets) -> None:
+        self.state.books[instrument].assets = assets
+        self.state.accounts.admit(assets.fee_account)
+
+    def assets(self, instrument: int) -> InstrumentAssets | None:
+        return self.state.books[instrument].assets
+
+    def balance(self, account: int, asset: int) -> Balance:
+        found = self.state.funds.balance(account, asset)
+        return Balance(found.free, found.locked)
+
+    def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
+        return ((*at, each.free, each.locked, each.reserved) for at, each in self.state.funds.balances.items())
+
+    def post(self, account: int, asset: int, free_change: int, reserved_change: int) -> None:
+        self.state.funds.post(account, asset, free_change, reserved_change)
+
+    def next_sequence(self, account: int) -> int:
+        return self.state.accounts.next_sequence(account)
+
+    def has_room_for(self, account: int) -> bool:
+        return self.state.accounts.has_room_for(account)
+
+    def unbook(
+        self, account: int, instrument: int, side: int, lots: int, notional: int, fee: int, quote_fee: int
+    ) -> None:
+        self.state.accounts.unbook((account, instrument), side, lots, notional, fee, quote_fee)
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -133,6 +192,7 @@ class ReferenceBooks:
         assert reserved == state.accounts.reserved, "reserved quantities"
         ending = sorted((order.expire_time, order.order_id) for order in queued if order.expire_time)
         assert ending == [(order.expire_time, order.order_id) for order in state.expiries], "expiries"
+        _check_holds(state)
 
     # --- queries -----------------------------------------------------------------------------
 
@@ -184,7 +244,7 @@ class ReferenceBooks:
         return list(self.state.books[instrument].rules.steps)
 
     def day_statistics(self, instrument: int, time: int) -> DaySummary:
-        return self.state.books[instrument].statistics(time)
+        return self.state.books[instrument].statistics(time, self.state.level)
 
     def order_id(self, account: int, cl_ord_id: int) -> int:
         order = self.state.find(account, cl_ord_id)
@@ -232,10 +292,23 @@ def _in_pieces(work: Generator[None, None, _Result]) -> Generator[None, None, _R
         return result
 
 
+def _check_holds(state: State) -> None:
+    held = Counter[tuple[int, int]]()
+    for order in state.orders.values():
+        # Of two OCO legs, the later one stands for both.
+        if (assets := state.books[order.instrument].assets) and order.oco_leg < order.order_id:
+            holds = (own_hold(assets, each) for each in (order, state.orders.get(order.oco_leg, order)))
+            held[order.account, paid_asset(assets, order.side)] += max(holds)
+    for place, balance in state.funds.balances.items():
+        assert min(balance.free, balance.reserved) >= 0, (place, balance)
+        assert balance.locked == held.pop(place, 0) + balance.reserved, (place, balance)
+    assert not any(held.values()), "holds without balances"
+
+
 def _checked(book: OrderBook) -> list[Order]:
     """The orders of a book; AssertionError if its queues and counts contradict them."""
     for side in book.sides.values():
-        for queues in (side.displayed, side.stops, *side.hidden.values()):
+        for queues in (side.displayed, side.stops, side.inactive, *side.hidden.values()):
             ranks = [order.rank for order in queues]
             assert ranks == sorted(ranks), "the order of a queue"
         depth = {
@@ -246,5 +319,6 @@ def _checked(book: OrderBook) -> list[Order]:
         assert trailing == {order.order_id for order in side.trailing}, "trailing stops"
     orders = list(book)
     assert book.waiting == sum(bool(order.stop or order.peg) for order in orders), "waiting orders"
+    assert {order.order_id for order in orders if order.is_for_day} == set(book.day_orders), "orders for the day"
     assert not (book.rules.is_continuous and 0 < book.best(SELL) <= book.best(BUY)), "crossed book"
     return orders

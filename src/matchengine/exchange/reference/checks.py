@@ -12,17 +12,19 @@ import msgspec
 from matchengine.exchange import levels
 from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.codec import Attributes
-from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
 from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, DecodedCommand
+from matchengine.exchange.reference.funds import cost, is_fee_rate, own_hold
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, WHOLE_PRICE, Order, opposite
+from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, WHOLE_PRICE, Order, opposite
+from matchengine.exchange.reference.rules import DAILY
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import (
     GATEWAY_REASONS,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
     MAX_PARTS,
+    AttributeFlag,
     CommandType,
     Limit,
     OrderFlag,
@@ -37,10 +39,11 @@ from matchengine.exchange.types import (
 )
 
 #: The exchange keeps these itself: no command sets them.
-_KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK)
+_KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.DAY_END)
 _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _ORD_TYPES: Final = frozenset(OrdType)
 _PEGS: Final = frozenset(Peg)
+_BY_AMOUNT: Final = Attributes(flags=AttributeFlag.BY_AMOUNT)
 
 
 class Checks:
@@ -48,6 +51,8 @@ class Checks:
 
     def __init__(self, state: State) -> None:
         self._state = state
+        #: What was needed and what was available, at the last check of funds.
+        self.shortfall = 0, 0
 
     def gateway(self, command: DecodedCommand) -> Reason:
         """What a gateway or the grants have found; it comes before all other rules."""
@@ -89,8 +94,9 @@ class Checks:
             return True
         if time_in_force in IMMEDIATE:
             return not command.is_stop
-        is_for_auction = time_in_force in (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
-        return is_for_auction and level >= levels.RULES_AND_LIMITS and command.ord_type == OrdType.LIMIT
+        if time_in_force not in (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE) or command.is_stop:
+            return False
+        return level >= (levels.RULES_AND_LIMITS if command.has_limit else levels.MARKET_AUCTIONS)
 
     def _numbers(self, command: DecodedCommand) -> Reason:
         if not command.has_limit:
@@ -104,8 +110,11 @@ class Checks:
 
     def _attributes(self, command: DecodedCommand) -> Reason:
         given = command.attributes or NO_ATTRIBUTES
-        stop, display, least = given.stop_price, given.display_quantity, given.min_quantity
-        if stop < 0 or command.is_stop != bool(stop) or (given.trail and not (stop and _is_trail(given))):
+        display, least = given.display_quantity, command.min_quantity
+        if command.has(AttributeFlag.BY_AMOUNT):
+            if given != _BY_AMOUNT or command.ord_type != OrdType.MARKET or command.time_in_force == TimeInForce.FOK:
+                return Reason.TERMS_NOT_ALLOWED
+        elif not _has_right_stop(command, given):
             return Reason.INVALID_STOP_PRICE
         if display and (display < 0 or not command.can_rest or self._has_too_many_parts(command.quantity, display)):
             return Reason.INVALID_DISPLAY_QUANTITY
@@ -145,9 +154,8 @@ class Checks:
 
     def _is_one_too_many(self, account: int) -> bool:
         accounts = self._state.accounts
-        if account not in accounts.sequences:
-            return len(accounts.sequences) >= MAX_ACCOUNTS
-        return self._state.level >= levels.BOUNDED_ACCOUNTS and account in accounts.excess
+        is_bounded = self._state.level >= levels.BOUNDED_ACCOUNTS or account not in accounts.sequences
+        return is_bounded and not accounts.has_room_for(account)
 
     def _is_delisted(self, instrument: int) -> bool:
         return instrument != 0 and self._state.books[instrument].rules.is_delisted
@@ -156,24 +164,33 @@ class Checks:
         rules, given = self._state.books[command.instrument].rules, command.attributes
         is_for_close = command.time_in_force == TimeInForce.AT_THE_CLOSE
         # There are no best prices while orders are collected.  One whose price follows them can wait.
-        needs_trade = given and (given.min_quantity or (given.peg and not command.floating_peg))
+        needs_trade = given and (
+            command.min_quantity or given == _BY_AMOUNT or (given.peg and not command.floating_peg)
+        )
         if needs_trade and (not rules.is_continuous or is_for_close):
             return False
         if is_for_close and self._state.level < levels.HIDDEN_ORDERS:
             return rules[Rule.PHASE] == Phase.CLOSING_AUCTION
         accepted = rules.accepted
+        if command.ord_type == OrdType.MARKET and self._state.level >= levels.MARKET_AUCTIONS:
+            return command.time_in_force in accepted.market_times_in_force
         return command.ord_type in accepted.ord_types and command.time_in_force in accepted.times_in_force
 
     def priced_order(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Why the instrument, its book or the account does not take a new order at its price."""
         given, valued_at = command.attributes or NO_ATTRIBUTES, book.valued_at(order, self._state.level)
-        if reason := book.rules.fault(order.price, valued_at, order.leaves, is_new=True):
+        if reason := book.rules.fault(order.price, valued_at, order.leaves, order.leaves):
             return reason
         if given.trail and not order.stop:
             return Reason.INVALID_STOP_PRICE
-        if given.oco_leg and not self.oco_leg(command):
+        leg = self.oco_leg(command)
+        if given.oco_leg and not leg:
             return Reason.INVALID_PARTNER
-        return self._account(order, valued_at, order.leaves, order.leaves) or self._post_only(command, book, order)
+        return (
+            self._account(order, valued_at, order.leaves, order.leaves)
+            or self._funds(book, order, leg.held if leg else 0)
+            or self._post_only(command, book, order)
+        )
 
     def oco_leg(self, command: DecodedCommand) -> Order | None:
         """The order that a command names as its other OCO leg, if it can be that."""
@@ -207,6 +224,25 @@ class Checks:
             return Reason.TOO_MANY_ORDERS
         return accounts.count_message(order.account, state.time)
 
+    def _funds(self, book: OrderBook, order: Order, held: int) -> Reason:
+        """Whether the account can pay for an order as it would be, where it and its OCO leg hold so much now.
+
+        The leg's own hold is within that, so it need not be counted.
+        """
+        if not (assets := book.assets):
+            return NO_REASON
+        needed = own_hold(assets, order)
+        if order.side == BUY and not order.price and not order.stop:
+            # It would follow the book to any price, and no hold covers that.
+            if order.is_floating:
+                return Reason.PRICE_ZERO
+            # A market order holds nothing, and buys while the money lasts.  A new one needs it at the first price.
+            price = book.best(SELL) if book.rules.is_continuous else book.last_price
+            needed = 0 if order.order_id else cost(assets, book.rules, price * order.leaves)
+        available = self._state.funds.spendable(assets, order) + held
+        self.shortfall = needed, available
+        return Reason.INSUFFICIENT_FUNDS if needed > available else NO_REASON
+
     def _post_only(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         price = command.is_post_only and not order.stop and book.taking_price(order)
         return Reason.POST_ONLY_WOULD_TRADE if price and self.would_take(book, order.side, price) else NO_REASON
@@ -226,14 +262,16 @@ class Checks:
         if self._state.level < levels.LENIENT_CHANGES or command.flags & OrderFlag.LOSE_PLACE:
             return False
         price, leaves = command.replacement(order)
-        return leaves < order.leaves and price == order.price
+        return leaves < order.leaves and price == order.price and not command.attributes
 
     def amendment(self, command: DecodedCommand, order: Order) -> Reason:
         """The rules for the form of a CANCEL, REDUCE or REPLACE."""
         if reason := self.gateway(command):
             return reason
-        if command.attributes:
-            return Reason.TERMS_NOT_ALLOWED
+        if given := command.attributes:
+            may_move_stop = command.type == CommandType.REPLACE and self._state.level >= levels.STOP_AMENDMENTS
+            if not may_move_stop or given != Attributes(stop_price=given.stop_price):
+                return Reason.TERMS_NOT_ALLOWED
         if command.type == CommandType.REPLACE:
             return self._replaced_numbers(command, order) or self._replaced_order(command, order)
         if command.flags:
@@ -258,7 +296,7 @@ class Checks:
 
     def _replaced_order(self, command: DecodedCommand, order: Order) -> Reason:
         level, (_, leaves) = self._state.level, command.replacement(order)
-        if level >= levels.STRICT_POST_ONLY and command.is_post_only and order.is_floating:
+        if level >= levels.STRICT_POST_ONLY and command.is_post_only and (order.is_floating or order.peg == AT_MARKET):
             return Reason.INVALID_FLAGS
         # An order that waits does not trade now.
         has_no_effect = command.is_post_only or (command.self_trade and level < levels.LENIENT_CHANGES)
@@ -266,23 +304,38 @@ class Checks:
             return Reason.INVALID_FLAGS
         if (self._state.find(command.account, command.cl_ord_id) or order) is not order:
             return Reason.DUPLICATE_CL_ORD_ID
-        # It will be a market order when its stop price is reached.
-        if order.stop and not order.price and command.price:
+        # It is a market order, or will be one when its stop price is reached.
+        if (order.stop or order.peg == AT_MARKET) and not order.price and command.price:
             return Reason.PRICE_NOT_ALLOWED
+        if command.attributes and (command.stop_of(order) <= 0 or not order.stop or order.distance or order.is_reached):
+            return Reason.INVALID_STOP_PRICE
         if leaves > order.leaves and self._has_too_many_parts(leaves, order.display):
             return Reason.INVALID_DISPLAY_QUANTITY
+        if leaves > order.leaves and order.oco_leg and level >= levels.MATCHED_LEGS:
+            return Reason.INVALID_PARTNER
         return NO_REASON
+
+    def reduction(self, book: OrderBook, order: Order, leaves: int) -> Reason:
+        """Why the instrument does not let an order be reduced to so much."""
+        return book.rules.below_minimum(order.price, self._whole(order, leaves))
+
+    def _whole(self, order: Order, leaves: int) -> int:
+        """The quantity by which an amended order is held to the minimums, or 0 if it is not."""
+        return leaves + order.cum if leaves > 0 and self._state.level >= levels.AMENDED_MINIMUMS else 0
 
     def replacement(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         """Why the instrument, its book or the account does not take a REPLACE that does more than to reduce."""
         if not book.rules.accepted.ord_types:
             return Reason.NOT_IN_THIS_PHASE
         price, leaves = command.replacement(order)
-        changed = msgspec.structs.replace(order, price=price)
+        changed = msgspec.structs.replace(order, price=price, leaves=max(leaves, 0), stop=command.stop_of(order))
+        changed.hold_price = book.hold_price(changed)
+        leg = self._state.orders.get(order.oco_leg)
         valued_at, quantity = book.valued_at(changed, self._state.level), command.quantity or order.leaves
         return (
-            book.rules.fault(price, valued_at, quantity, is_new=False)
+            book.rules.fault(price, valued_at, quantity, self._whole(order, leaves))
             or self._account(order, valued_at, quantity, leaves)
+            or self._funds(book, changed, order.held + (leg.held if leg else 0))
             or self._post_only(command, book, changed)
         )
 
@@ -339,7 +392,12 @@ class Checks:
         is_kept = rule in _KEPT_RULES or (rule == Rule.PHASE and value == Phase.DELISTED)
         if is_kept or not is_rule_value(rule, value, self._state.level):
             return Reason.INVALID_RULE
-        return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else NO_REASON
+        book = self._state.books[command.instrument]
+        if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and not is_fee_rate(book.assets, value):
+            return Reason.INVALID_RULE
+        if rule in DAILY and value and book.rules[Rule.CALENDAR]:
+            return Reason.INVALID_RULE
+        return Reason.INSTRUMENT_DELISTED if book.rules.is_delisted else NO_REASON
 
     def limit(self, command: DecodedCommand) -> Reason:
         """The rules for a SET_LIMIT."""
@@ -357,6 +415,16 @@ def _has_flags_of_new(command: DecodedCommand) -> bool:
     can_post = command.ord_type == OrdType.LIMIT and command.can_rest
     others = command.flags - command.self_trade * OrderFlag.SELF_TRADE
     return command.self_trade <= SelfTrade.DECREMENT and others in (0, can_post * OrderFlag.POST_ONLY)
+
+
+def _has_right_stop(command: DecodedCommand, given: Attributes) -> bool:
+    """Whether an order has a stop price just if it is a stop order, and trail and flags that fit it."""
+    if not command.is_stop:
+        return not (given.stop_price or given.trail or given.flags)
+    if not given.trail:
+        return given.stop_price > 0 and given.flags in (0, AttributeFlag.TAKE_PROFIT)
+    has_right_flags = not given.flags or (given.flags == AttributeFlag.ACTIVATION and command.activation > 0)
+    return given.stop_price > 0 and _is_trail(given) and has_right_flags
 
 
 def _is_trail(given: Attributes) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
 from collections.abc import Generator, Iterable, Iterator
 from typing import Final
 
@@ -15,15 +14,15 @@ from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand, decode
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, NO_REASON, Order, limited, trailed
+from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, NO_REASON, Order, by_rank, limited, opposite, trailed
 from matchengine.exchange.reference.phases import Phases
 from matchengine.exchange.reference.reports import CHOICES, Reports
+from matchengine.exchange.reference.rules import next_midnight
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.triggers import Triggers
 from matchengine.exchange.types import (
-    A_DAY,
     FLOATING,
-    MAX_INT64,
+    AttributeFlag,
     CommandType,
     ExecType,
     Limit,
@@ -33,7 +32,6 @@ from matchengine.exchange.types import (
     Reason,
     Rule,
     TimeInForce,
-    Trail,
 )
 
 _AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
@@ -89,9 +87,9 @@ class CommandFlow:
             yield from self._cancel_for_account(DecodedCommand(CommandType.CANCEL_ALL, account=account))
             yield
         # Last of all: an order whose time has passed must not trade in an auction that begins now.
-        while (rules := state.schedule.first()) and rules[Rule.DUE] <= state.time:
+        while (rules := state.schedule.first()) and rules.due <= state.time:
             book = state.books[rules.instrument]
-            yield from self._phases.begin(book, rules.due_phase(state.time))
+            yield from self._phases.pass_time(book)
             yield from self._triggers.run(book)
             yield
 
@@ -108,10 +106,16 @@ class CommandFlow:
             self._reports.reject(command, reason)
             return
         if reason := self._checks.priced_order(command, book, order):
-            self._reports.reject(replace(command, price=order.price), reason)
+            priced = replace(command, price=order.price, quantity=order.leaves)
+            self._reports.reject(priced, reason, self._checks.shortfall)
             return
         state.last_order_id = order.order_id = state.last_order_id + 1
         state.open(order)
+        if leg := self._checks.oco_leg(command):
+            order.oco_leg, leg.oco_leg = leg.order_id, order.order_id
+        state.hold(order)
+        if order.is_for_day and not book.rules[Rule.DAY_END]:
+            book.plan_day(state.time, state.level)
         # The order is acknowledged before it trades, as in FIX, so that a fill refers to a known order.
         self._reports.order(order, ExecType.NEW, OrdStatus.NEW)
         yield from self._enter(command, book, order)
@@ -122,37 +126,53 @@ class CommandFlow:
         time, time_in_force = self._state.time, command.time_in_force
         order = Order(
             0, command.account, command.cl_ord_id, command.instrument, command.side, command.price, command.quantity,
-            self_trade=command.self_trade, is_immediate=not command.has_limit,
+            self_trade=command.self_trade, least=command.min_quantity,
             entry_time=time, ord_type=command.ord_type, time_in_force=time_in_force, flags=command.flags & CHOICES,
         )  # fmt: skip
         if given := command.stated_attributes:
             order.attributes, order.display, order.expire_time = given, given.display_quantity, given.expire_time
-            order.stop = trailed(order.side, book.last_price, _distance(command)) if given.trail else given.stop_price
+            order.activation, order.is_take_profit = command.activation, command.has(AttributeFlag.TAKE_PROFIT)
+            order.stop, mark = given.stop_price, order.activation or book.last_price
+            if given.trail:
+                order.stop = trailed(order.side, mark, command.distance, self._state.level)
+            order.hold_price = book.hold_price(order)
+            order.budget = command.quantity if command.has(AttributeFlag.BY_AMOUNT) else None
             order.flags |= WAITS if given.stop_price else 0
             if command.floating_peg:
                 order.peg, order.peg_offset = given.peg, given.peg_offset
         if time_in_force != TimeInForce.GTC:
-            self._limit_in_time(book, order)
+            self._limit_in_time(command, book, order)
+        if not command.has_limit and (order.least or order.budget):
+            order.is_immediate = True
         return order
 
-    def _limit_in_time(self, book: OrderBook, order: Order) -> None:
-        """Give a new order what follows from its time in force."""
-        time, time_in_force = self._state.time, order.time_in_force
-        order.is_immediate |= time_in_force == TimeInForce.IOC
-        is_for_today = time_in_force == TimeInForce.DAY
-        if time_in_force == TimeInForce.AT_THE_OPENING:
-            order.is_for_auction, order.is_for_opening = True, self._state.level >= levels.SEPARATE_AUCTIONS
-        elif time_in_force == TimeInForce.AT_THE_CLOSE:
+    def _limit_in_time(self, command: DecodedCommand, book: OrderBook, order: Order) -> None:
+        """Give a new order what follows from its time in force.  A market order is for the next auction anyway."""
+        level, time_in_force = self._state.level, command.time_in_force
+        order.is_immediate = time_in_force == TimeInForce.IOC
+        is_for_today = time_in_force in (TimeInForce.DAY, TimeInForce.AT_THE_CLOSE)
+        if time_in_force == TimeInForce.FOK:
+            order.least = order.leaves
+        elif time_in_force == TimeInForce.AT_THE_OPENING and command.has_limit:
+            order.is_for_auction, order.is_for_opening = True, level >= levels.SEPARATE_AUCTIONS
+        elif time_in_force == TimeInForce.AT_THE_CLOSE and command.has_limit:
             order.is_for_auction, order.peg = True, 0 if book.rules[Rule.PHASE] == Phase.CLOSING_AUCTION else FOR_CLOSE
             # There may be no auction today, and the order is not for that of another day.
-            is_for_today = bool(order.peg) or self._state.level >= levels.SEPARATE_AUCTIONS
-        if is_for_today:
-            order.expire_time = MAX_INT64 if time > MAX_INT64 - A_DAY else (time // A_DAY + 1) * A_DAY
+            is_for_today = bool(order.peg) or level >= levels.SEPARATE_AUCTIONS
+        if is_for_today and level >= levels.TRADING_DAYS:
+            order.is_for_day = True
+        elif is_for_today:
+            order.expire_time = next_midnight(self._state.time)
 
     def _find_price(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
-        """Give a new order the price that it gets from the book; returns why it gets none."""
+        """Give a new order the price, or the quantity, that it gets from the book; returns why it gets none."""
         if order.peg:
             return NO_REASON
+        if order.budget:
+            if not (best := book.best(opposite(order.side))):
+                return Reason.NO_LIQUIDITY
+            order.leaves = order.budget // best
+            return NO_REASON if order.leaves else Reason.QUANTITY_ZERO
         if (given := command.attributes) and given.peg:
             price = book.pegged(order.side, given.peg, given.peg_offset)
             order.price = price and book.rules.rounded(limited(order.side, price, command.price), order.side)
@@ -173,34 +193,23 @@ class CommandFlow:
 
     def _enter(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
         """Let an accepted order trade, wait, or end."""
-        matching, given = self._matching, command.attributes or NO_ATTRIBUTES
-        if command.time_in_force == TimeInForce.FOK and not (yield from matching.can_fill(book, order, order.leaves)):
-            matching.cancel(order, Reason.FOK_UNFILLED)
+        matching = self._matching
+        if order.least and not (yield from matching.can_fill(book, order)):
+            if self._state.level < levels.UNFILLED_LEGS:
+                matching.unlink(order)
+            is_fok = command.time_in_force == TimeInForce.FOK
+            matching.cancel(order, Reason.FOK_UNFILLED if is_fok else Reason.MIN_QUANTITY_UNFILLED)
             return
-        is_unfilled = given.min_quantity and not (yield from matching.can_fill(book, order, given.min_quantity))
-        if (leg := self._checks.oco_leg(command)) and (not is_unfilled or self._state.level >= levels.UNFILLED_LEGS):
-            order.oco_leg, leg.oco_leg = leg.order_id, order.order_id
-        if is_unfilled:
-            matching.cancel(order, Reason.MIN_QUANTITY_UNFILLED)
-            return
-        if given.trail:
-            book.trail(order, book.last_price, _distance(command))
-        stopped = yield from self._take(command, book, order)
-        if not order.leaves:
-            return
-        if stopped:
-            matching.cancel(order, stopped)
-        elif order.is_immediate and not order.stop:
-            matching.cancel(order, Reason.IOC_REMAINDER if order.price else Reason.MARKET_REMAINDER)
-        else:
-            matching.rest(book, order)
+        if distance := command.distance:
+            book.trail(order, 0 if order.activation else book.last_price, distance)
+        yield from self._take(command, book, order)
 
-    def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Generator[None, None, Reason]:
-        """As :meth:`Matching.take`, unless the order waits or is post-only: hidden orders give way to that."""
-        limit = book.taking_price(order)
-        if order.stop or command.is_post_only or (order.peg and not limit):
-            return NO_REASON
-        return (yield from self._matching.take(book, order, limit, command.self_trade))
+    def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
+        """Let an order trade, then rest or end.  One that is post-only does not trade: hidden orders give way."""
+        limit, stopped = book.taking_price(order), NO_REASON
+        if not (order.stop or command.is_post_only or (order.peg and not limit)):
+            stopped = yield from self._matching.take(book, order, limit, command.self_trade)
+        self._matching.leave(book, order, stopped)
 
     # --- amendments ------------------------------------------------------------------------
 
@@ -216,12 +225,16 @@ class CommandFlow:
             self._reports.reject_amendment(command, None, Reason.UNKNOWN_ORDER)
             return
         book, reason = self._state.books[order.instrument], checks.amendment(command, order)
-        if not reason and command.type == CommandType.REPLACE and not checks.only_reduces(command, order):
+        if not reason and command.type == CommandType.REDUCE:
+            reason = checks.reduction(book, order, order.leaves - command.quantity)
+        elif not reason and command.type == CommandType.REPLACE and checks.only_reduces(command, order):
+            reason = checks.reduction(book, order, command.replacement(order)[1])
+        elif not reason and command.type == CommandType.REPLACE:
             if command.is_post_only and command.price and not order.stop and not order.peg:
                 command = replace(command, price=self._passive_price(book, order.side, command.price))
             reason = checks.replacement(command, book, order)
         if reason:
-            self._reports.reject_amendment(command, order, reason)
+            self._reports.reject_amendment(command, order, reason, checks.shortfall)
             return
         if command.type == CommandType.REPLACE:
             yield from self._replace(command, book, order)
@@ -229,6 +242,7 @@ class CommandFlow:
             # A smaller order keeps its place, as at CME: those behind it lose nothing.
             matching.lower(book, order, order.leaves - command.quantity)
             self._reports.order(order, ExecType.REPLACED, order.status, named=named)
+            matching.lower_oco_leg(order)
         else:
             matching.withdraw(book, order)
             matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else NO_REASON, named)
@@ -236,10 +250,11 @@ class CommandFlow:
 
     def _replace(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
         state, matching, named = self._state, self._matching, command.orig_cl_ord_id
-        price, leaves = command.replacement(order)
+        (price, leaves), stop = command.replacement(order), command.stop_of(order)
+        is_reduction = self._checks.only_reduces(command, order)
         # Price-time priority: an order that asks for more, or at another price, goes to the end of the queue.
         is_in_place = order.stop or (price == order.price and not command.flags & OrderFlag.LOSE_PLACE)
-        keeps_place = is_in_place and 0 < leaves <= order.leaves
+        keeps_place = is_in_place and stop == order.stop and 0 < leaves <= order.leaves
         state.rename(order, command.cl_ord_id or order.cl_ord_id)
         self._take_choices(command, order)
         if keeps_place:
@@ -252,16 +267,17 @@ class CommandFlow:
             self._reports.order(order, ExecType.REPLACED, OrdStatus.FILLED, named=named)
             matching.end_oco_leg(order)
             return
+        if stop != order.stop:
+            order.stop, order.attributes = stop, replace(order.attributes or NO_ATTRIBUTES, stop_price=stop)
         order.price = price
+        if not is_reduction:
+            order.hold_price = book.hold_price(order)
+            state.hold(order)
         self._reports.order(order, ExecType.REPLACED, order.status, named=named)
+        matching.lower_oco_leg(order)
         # At the old price and with no more quantity it cannot meet the other side.
-        if keeps_place:
-            return
-        stopped = yield from self._take(command, book, order)
-        if order.leaves and stopped:
-            matching.cancel(order, stopped)
-        elif order.leaves:
-            matching.rest(book, order)
+        if not keeps_place:
+            yield from self._take(command, book, order)
 
     def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Those of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
@@ -297,17 +313,15 @@ class CommandFlow:
 
     def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
         """Cancel those in the command's instrument and side, by rank; returns how many each instrument has lost."""
-        # A heap, because a sort could not pause.
-        wanted: list[tuple[tuple[int, ...], int]] = []
+        wanted = []
         for order in orders:
             if command.instrument in (0, order.instrument) and command.side in (0, order.side):
-                heapq.heappush(wanted, (order.rank, order.order_id))
-                # Its other leg is in the same instrument and on the same side, so it is cancelled here as well.
-                self._matching.unlink(order)
+                wanted.append(order)
             yield
         counts: dict[int, int] = {}
-        while wanted:
-            order = self._state.orders[heapq.heappop(wanted)[1]]
+        for order in (yield from by_rank(wanted)):
+            # Its other leg is in the same instrument and on the same side, so it is cancelled here as well.
+            self._matching.unlink(order)
             self._matching.withdraw(self._state.books[order.instrument], order)
             self._matching.cancel(order, NO_REASON, command.orig_cl_ord_id)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
@@ -332,15 +346,21 @@ class CommandFlow:
         rules, rule, value = book.rules, command.side, command.price
         if rule == Rule.PHASE:
             yield from self._phases.begin(book, Phase(value))
+        elif rule == Rule.END_DAY:
+            yield from self._phases.end_day(book)
         elif rule == Rule.PRICE_STEP:
             if not rules.add_step(command.quantity, value):
                 self._reports.reject(command, Reason.INVALID_RULE)
         else:
+            time, level = self._state.time, self._state.level
+            # These decide how long statistics are valid from now on, and bring back none that have ended.
+            if rule in (Rule.CLOSED_AT, Rule.CALENDAR):
+                book.set_statistics(time, book.statistics(time, level))
             rules[rule] = value
             if rule == Rule.TOP_ORDER:
                 rules[Rule.TOP_BID] = rules[Rule.TOP_ASK] = 0
             if rule >= Rule.CONTINUOUS_AT:
-                rules.plan(self._state.time)
+                book.plan(time, level)
 
     def _set_limit(self, command: DecodedCommand) -> Iterator[None]:
         if reason := self._checks.limit(command):
@@ -350,9 +370,3 @@ class CommandFlow:
         # Otherwise its open orders could still trade.
         if command.side == Limit.BLOCKED and command.price:
             yield from self._cancel_for_account(replace(command, side=0))
-
-
-def _distance(command: DecodedCommand) -> int:
-    """That of a trailing stop, as :class:`Order` has it."""
-    given = command.attributes or NO_ATTRIBUTES
-    return -given.stop_price if given.trail == Trail.PERCENT else given.stop_price

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from matchengine.exchange import levels
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, Attributes, CommandRecord
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, Attributes, CommandRecord, unpack_attributes
 from matchengine.exchange.layout import COMMAND, TERMS
 from matchengine.exchange.reference.orders import Order
-from matchengine.exchange.types import FLOATING, CommandType, OrderFlag, OrdType, TimeInForce
+from matchengine.exchange.types import FLOATING, AttributeFlag, CommandType, OrderFlag, OrdType, TimeInForce, Trail
 
 NO_ATTRIBUTES: Final = Attributes()
 
@@ -58,6 +58,28 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return self.attributes.peg if self.attributes and self.attributes.peg > FLOATING else 0
 
     @property
+    def distance(self) -> int:
+        """That of a trailing stop, as :class:`Order` has it, or 0."""
+        given = self.attributes
+        if not given or not given.trail:
+            return 0
+        return -given.stop_price if given.trail == Trail.PERCENT else given.stop_price
+
+    @property
+    def activation(self) -> int:
+        """The activation price of a trailing stop, or 0."""
+        return self.attributes.min_quantity if self.attributes and self.has(AttributeFlag.ACTIVATION) else 0
+
+    @property
+    def min_quantity(self) -> int:
+        """The minimum quantity, or 0."""
+        return self.attributes.min_quantity if self.attributes and not self.has(AttributeFlag.ACTIVATION) else 0
+
+    def has(self, flag: AttributeFlag) -> bool:
+        """Whether the attributes have a flag."""
+        return bool(self.attributes and self.attributes.flags & flag)
+
+    @property
     def stated_attributes(self) -> Attributes | None:
         """The attributes as full reports have them: a record that says nothing is none."""
         return None if self.attributes == NO_ATTRIBUTES else self.attributes
@@ -70,6 +92,10 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         # FIX's OrderQty is the whole quantity of the order, including what is filled already.
         return price, self.quantity - (0 if self.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
 
+    def stop_of(self, order: Order) -> int:
+        """The stop price that a REPLACE gives an order, or leaves it."""
+        return self.attributes.stop_price if self.attributes else order.stop
+
 
 def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
     """The commands of a batch, each with those attributes before it that the level knows."""
@@ -81,5 +107,7 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
             attributes = None
         elif level < levels.LINKED_ORDERS:
             attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])
-        else:
+        elif level < levels.TAKE_PROFIT:
             attributes = Attributes(*TERMS.unpack_from(batch, start)[1:])
+        else:
+            attributes = unpack_attributes(batch, start)

@@ -7,22 +7,34 @@ from collections.abc import Generator, Iterable, Iterator
 from typing import Final
 
 from matchengine.exchange import levels, snapshot
-from matchengine.exchange.codec import Attributes
+from matchengine.exchange.codec import Attributes, unpack_attributes
 from matchengine.exchange.full_reports import AMOUNT_BYTES, HAS_ATTRIBUTES, HAS_NOTIONAL, WAITS
-from matchengine.exchange.layout import TERMS
 from matchengine.exchange.reference.commands import NO_ATTRIBUTES
 from matchengine.exchange.reference.frozen import LACKS_FILLS, RECORDED, pack_recorded
-from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, SELL, WHOLE_PRICE, Order, nearest_stop, trailed
+from matchengine.exchange.reference.funds import is_fee_rate, paid_asset
+from matchengine.exchange.reference.orders import (
+    AT_MARKET,
+    BUY,
+    FOR_CLOSE,
+    SELL,
+    WHOLE_PRICE,
+    Order,
+    nearest_stop,
+    opposite,
+    trailed,
+)
 from matchengine.exchange.reference.reports import CHOICES
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.exchange.types import (
     FLOATING,
+    MAX_AMOUNT_UNITS,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
     OrderFlag,
     OrdType,
     Peg,
+    Rule,
     SelfTrade,
     TimeInForce,
     Trail,
@@ -59,6 +71,18 @@ def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[Non
         yield
     for block in reader.client_ids():
         yield from state.texts.load(block)
+    yield from _load_funds(state, reader)
+
+
+def _load_funds(state: State, reader: ExchangeSnapshotReader) -> Iterator[None]:
+    for instrument, assets in reader.instrument_assets():
+        state.books[instrument].assets = assets
+    for book in state.books.values():
+        if not all(is_fee_rate(book.assets, book.rules[rule]) for rule in (Rule.MAKER_FEE, Rule.TAKER_FEE)):
+            raise ValueError(f"snapshot: the fees of instrument {book.instrument} do not fit its assets")
+    for account, asset, free, reserved in reader.balances():
+        state.funds.post(account, asset, free, reserved)
+        yield
 
 
 def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
@@ -72,14 +96,33 @@ def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None,
     yield from _load_endings(state, reader.endings())
     yield from _load_trails(state, reader.trails())
     for order in state.orders.values():
-        leg = state.orders.get(order.oco_leg)
-        if order.oco_leg and (not leg or leg.oco_leg != order.order_id or bool(leg.stop) == bool(order.stop)):
+        if order.oco_leg and not _are_legs(order, state.orders.get(order.oco_leg)):
             raise ValueError(f"snapshot: order {order.order_id} has an impossible partner")
+        _hold_again(state, order)
         if state.level < levels.RECORDED_ORDERS:
             forget_history(state, order, reader.time)
         yield
     if state.level >= levels.RECORDED_ORDERS:
         yield from _load_recorded(state, reader.recorded())
+
+
+def _are_legs(order: Order, leg: Order | None) -> bool:
+    if not leg or leg.oco_leg != order.order_id or bool(leg.stop) == bool(order.stop):
+        return False
+    return (leg.account, leg.instrument, leg.side) == (order.account, order.instrument, order.side)
+
+
+def _hold_again(state: State, order: Order) -> None:
+    """A snapshot has what is free, so holds come on top of that."""
+    book = state.books[order.instrument]
+    is_unbounded = book.assets and order.side == BUY and order.is_floating and not order.price
+    if is_unbounded or order.hold_price < 0 or bool(order.hold_price) != bool(book.hold_price(order)):
+        raise ValueError(f"snapshot: order {order.order_id} cannot hold funds at the price {order.hold_price}")
+    if book.assets:
+        held, balance = state.hold(order), state.funds.balances[order.account, paid_asset(book.assets, order.side)]
+        balance.free += held
+        if balance.free + balance.locked >= MAX_AMOUNT_UNITS:
+            raise ValueError(f"snapshot: order {order.order_id} holds more than its account can have")
 
 
 def forget_history(state: State, order: Order, time: int) -> None:
@@ -126,19 +169,25 @@ def _records(layout: struct.Struct, blocks: Iterable[bytes]) -> Iterator[tuple[i
 
 def _load_hidden(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
     last_turns: dict[tuple[int, ...], int] = {}
-    for record in _records(snapshot.UNSEEN, blocks):
-        order_id, cl_ord_id, account, instrument, limit, display, leaves, cum, turn, peg, offset, side, choice = record
+    for record in _records(snapshot.hidden_layout(state.level), blocks):
+        order_id, cl_ord_id, account, instrument, limit, display, leaves, cum, turn = record[:9]
+        peg, offset, side, choice, flags = (*record, 0)[9:14]
         if instrument not in state.books or limit < 0 or not 0 < turn <= state.last_turn:
             raise ValueError(f"snapshot: order {order_id} cannot be in instrument {instrument} with the turn {turn}")
         if side not in (BUY, SELL) or choice > SelfTrade.DECREMENT:
             raise ValueError(f"snapshot: order {order_id} has the side {side} and the prevention {choice}")
         is_for_close = peg + FLOATING == FOR_CLOSE and not offset and display >= 0 and limit != 0
-        if not is_for_close and (display or peg + FLOATING not in _FLOATING_PEGS or abs(offset) > MAX_FLOATING_OFFSET):
+        is_floating = peg + FLOATING in _FLOATING_PEGS and not display and abs(offset) <= MAX_FLOATING_OFFSET
+        # In continuous trading it would have traded or expired.
+        can_wait = state.level >= levels.MARKET_AUCTIONS and not state.books[instrument].rules.is_continuous
+        is_at_market = peg + FLOATING == AT_MARKET and can_wait and not (offset or display or limit)
+        if not (is_for_close or is_floating or is_at_market):
             raise ValueError(f"snapshot: order {order_id} cannot be pegged to {peg} with the offset {offset}")
         order = Order(
             order_id, account, cl_ord_id, instrument, side, limit, leaves, cum, shown=leaves, display=display,
             place=turn, self_trade=choice, is_for_auction=is_for_close, peg=peg + FLOATING, peg_offset=offset,
         )  # fmt: skip
+        _load_flags(order, flags)
         _open(state, order)
         # A replica with another order in a queue would trade otherwise than the rest.
         queue = instrument, side, peg, offset, order.key
@@ -150,38 +199,57 @@ def _load_hidden(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
 
 def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, are_stops: bool) -> Iterator[None]:
     """The displayed orders, or the stops, of all instruments."""
-    layout, last = struct.Struct("<qqqiq" if state.level >= levels.LINKED_ORDERS else "<qqqi"), (0, 0)
+    layout, of_terms, last = snapshot.order_layout(state.level), snapshot.terms_layout(state.level), (0, False, 0)
     for instrument, records, more in blocks:
-        book, all_terms = state.books[instrument], layout.iter_unpack(more)
-        for order_id, cl_ord_id, account, key, leaves, cum in snapshot.ORDER.iter_unpack(records):
+        book, all_terms = state.books[instrument], of_terms.iter_unpack(more)
+        for record in layout.iter_unpack(records):
+            order_id, cl_ord_id, account, key, leaves, cum, flags = (*record, 0)[:7]
             if not 0 < abs(key) <= MAX_INT64:
                 raise ValueError(f"snapshot: order {order_id}: key {key} is not that of a price")
-            if (instrument, key) < last:
+            place = instrument, bool(flags & snapshot.NOT_ACTIVE), key
+            if place < last:
                 raise ValueError(f"snapshot: order {order_id} is out of price order")
             # While orders are collected, they may cross.
             if not are_stops and 0 < key <= book.best(BUY) and book.rules.is_continuous:
                 raise ValueError(f"snapshot: order {order_id} crosses the book")
-            last, side = (instrument, key), BUY if (key > 0) == are_stops else SELL
+            last, side = place, BUY if (key > 0) == are_stops else SELL
             order = Order(order_id, account, cl_ord_id, instrument, side, abs(key), leaves, cum, shown=leaves)
             if are_stops:
                 order.stop, order.price = order.price, 0
+            _load_flags(order, flags)
             if cum < 0 and state.level >= levels.ORDER_ATTRIBUTES:
                 order.cum = -1 - cum
                 _load_terms(state, order, next(all_terms, None))
-            order.is_immediate = not order.price
+            if order.activation:
+                order.stop = trailed(order.side, order.activation, order.distance, state.level)
+                if not order.stop or not 0 != order.distance > -WHOLE_PRICE:
+                    raise ValueError(f"snapshot: order {order_id} cannot follow {abs(key)} at {order.distance}")
             _open(state, order)
             yield
         if next(all_terms, None):
             raise ValueError("snapshot: there are more terms than orders with terms")
 
 
+def _load_flags(order: Order, flags: int) -> None:
+    order.is_for_day, kind = bool(flags & snapshot.FOR_DAY), flags & ~snapshot.FOR_DAY
+    if not kind:
+        return
+    if not order.stop or kind not in (snapshot.TAKES_PROFIT, snapshot.NOT_ACTIVE):
+        raise ValueError(f"snapshot: order {order.order_id} cannot have the flags {flags}")
+    # Both wait for a price that moves in their favour, so their keys have the sign of the other side's stops.
+    order.side, order.is_take_profit = opposite(order.side), kind == snapshot.TAKES_PROFIT
+    order.activation = 0 if order.is_take_profit else order.stop
+
+
 def _load_terms(state: State, order: Order, terms: tuple[int, ...] | None) -> None:
     if terms is None:
         raise ValueError("snapshot: an order lacks its terms")
-    order.display, hidden, limit, choice, order.oco_leg = (*terms, 0)[:5]
+    order.display, hidden, limit, choice, order.oco_leg, order.hold_price = (*terms, 0, 0)[:6]
     if order.stop:
-        if hidden:
-            nearest = nearest_stop(order.side)
+        if order.activation:
+            order.distance = hidden
+        elif hidden:
+            nearest = nearest_stop(order.stop_side)
             if state.level < levels.STOPS_KEPT_IN_AUCTIONS or hidden < 0 or hidden == nearest or order.stop != nearest:
                 raise ValueError(f"snapshot: order {order.order_id} cannot have been reached at {hidden}")
             order.stop, order.is_reached = hidden, True
@@ -205,7 +273,7 @@ def _load_endings(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
         # Equal states have equal bytes, so there is one order in which endings can stand.
         if order_id not in state.orders or (time, order_id) <= last:
             raise ValueError(f"snapshot: order {order_id} cannot end at {time}")
-        if state.orders[order_id].expire_time:
+        if state.orders[order_id].expire_time or state.orders[order_id].is_for_day:
             raise ValueError(f"snapshot: order {order_id} ends twice")
         state.set_expiry(state.orders[order_id], time)
         last = time, order_id
@@ -215,9 +283,14 @@ def _load_endings(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
 def _load_trails(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
     for order_id, mark, distance in _records(snapshot.TRAIL, blocks):
         order = state.orders.get(order_id)
-        is_possible = order and order.stop and not order.distance and mark > 0 and 0 != distance > -WHOLE_PRICE
-        # The stop price follows from mark and distance, so it has to agree with them.
-        if not order or not is_possible or trailed(order.side, mark, distance) != order.stop:
+        can_trail = order and order.stop and not (order.distance or order.is_take_profit)
+        is_possible = can_trail and mark > 0 and 0 != distance > -WHOLE_PRICE
+        # The stop price follows from mark and distance, by the rounding of this level or of a lower one.
+        if (
+            not order
+            or not is_possible
+            or all(trailed(order.side, mark, distance, each) != order.stop for each in (0, state.level))
+        ):
             raise ValueError(f"snapshot: order {order_id} cannot follow {mark} at {distance}")
         state.books[order.instrument].trail(order, mark, distance)
         yield
@@ -245,7 +318,7 @@ def _recorded_order(state: State, block: bytes, at: int) -> Order | None:
         order_id, _, entry_time, update_time, parts, *how = RECORDED.unpack_from(block, at)
         start = at + RECORDED.size
         end = start + (AMOUNT_BYTES if parts & HAS_NOTIONAL else 0)
-        attributes = Attributes(*TERMS.unpack_from(block, end)[1:]) if parts & HAS_ATTRIBUTES else None
+        attributes = unpack_attributes(block, end) if parts & HAS_ATTRIBUTES else None
     except struct.error:
         return None
     order, notional = state.orders.get(order_id), int.from_bytes(block[start:end], "little")

@@ -7,10 +7,12 @@ from typing import NamedTuple
 
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import Liquidity
-from matchengine.exchange.reference.order_book import OrderBook, PegPrices
-from matchengine.exchange.reference.orders import BUY, NO_REASON, Order, nearest_stop, opposite, price_key
+from matchengine.exchange.reference.funds import affordable, fee_of, fill_fee
+from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook, PegPrices
+from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, Order, opposite, price_key
 from matchengine.exchange.reference.reports import Fill, Reports
 from matchengine.exchange.reference.state import State
+from matchengine.exchange.reference.stops import follow_last_price, keep_reached_stops
 from matchengine.exchange.types import (
     MAX_INT64,
     MAX_SHARES,
@@ -28,8 +30,15 @@ class Reach(NamedTuple):
     """How far a taker may trade, as keys of the makers' prices."""
 
     collar: int
+    funds: int
     notional: int
     band: int
+
+    def reason(self, key: int) -> Reason:
+        """Why a taker stops at a key that is within the band, but beyond the rest."""
+        if key > self.notional:
+            return Reason.AMOUNT_OUT_OF_LIMITS
+        return Reason.INSUFFICIENT_FUNDS if key > self.funds else Reason.BEYOND_COLLAR
 
 
 class Matching:
@@ -38,6 +47,8 @@ class Matching:
     def __init__(self, state: State, reports: Reports) -> None:
         self._state = state
         self._reports = reports
+        #: Whether the present taker has yet to trade.
+        self._is_first_trade = False
 
     # --- resting and ending ----------------------------------------------------------------
 
@@ -53,6 +64,27 @@ class Matching:
             self._reports.update(UpdateAction.ADDED, order, order.shown)
         book.add(order)
 
+    def leave(self, book: OrderBook, taker: Order, stopped: Reason) -> None:
+        """Let what a taker has left rest, or cancel it; ``stopped`` is what :meth:`take` has returned."""
+        if not taker.leaves:
+            return
+        is_market = not (taker.price or taker.stop or taker.peg)
+        can_wait = self._can_wait(taker) and not book.rules.is_continuous
+        if stopped:
+            self.cancel(taker, stopped)
+        elif is_market and not can_wait:
+            self.cancel(taker, Reason.MARKET_REMAINDER)
+        elif taker.is_immediate:
+            self.cancel(taker, Reason.IOC_REMAINDER)
+        else:
+            taker.peg = AT_MARKET if is_market else taker.peg
+            self.rest(book, taker)
+
+    def _can_wait(self, taker: Order) -> bool:
+        """Whether a taker would be in an auction that began now."""
+        has_price = bool(taker.price) or self._state.level >= levels.MARKET_AUCTIONS
+        return has_price and not taker.is_immediate and not taker.peg
+
     def withdraw(self, book: OrderBook, order: Order) -> None:
         """Take an order out of its queue."""
         book.remove(order)
@@ -66,6 +98,13 @@ class Matching:
                 self._reports.update(UpdateAction.REDUCED, order, order.shown - leaves)
             book.show_less(order, order.shown - leaves)
         self._state.set_leaves(order, leaves)
+
+    def lower_oco_leg(self, order: Order) -> None:
+        """An order has lost quantity without a trade: the other OCO leg, which stands for the same, has no more."""
+        leg = self._state.orders.get(order.oco_leg)
+        if leg and 0 < order.leaves < leg.leaves and self._state.level >= levels.MATCHED_LEGS:
+            self.lower(self._state.books[leg.instrument], leg, order.leaves)
+            self._reports.order(leg, ExecType.RESTATED, leg.status)
 
     def cancel(self, order: Order, reason: Reason, named: int = 0) -> None:
         """End an order that is in no queue; ``named`` is the id by which a command has asked for that."""
@@ -87,10 +126,11 @@ class Matching:
             self.cancel(leg, Reason.PARTNER_DONE)
 
     def unlink(self, order: Order) -> Order | None:
-        """Part two OCO legs; returns the other one, if there is one."""
+        """Part an order from its OCO leg, which is to be cancelled; returns that, if there is one."""
         if not order.oco_leg:
             return None
         leg = self._state.orders[order.oco_leg]
+        self._state.outrun_leg(order)
         order.oco_leg = leg.oco_leg = 0
         return leg
 
@@ -99,6 +139,7 @@ class Matching:
     def take(self, book: OrderBook, taker: Order, limit: int, self_trade: int) -> Generator[None, None, Reason]:
         """Trade up to a price (0: any); returns the rule for which the rest has to be cancelled, or none."""
         side, stopped = opposite(taker.side), NO_REASON
+        yield from self.cancel_outliers(book, taker, limit)
         # What the taker does to the best prices does not move the orders that it meets.
         pegs = book.peg_prices(side, self._state.level)
         if book.first_maker(side, pegs, limit):
@@ -107,10 +148,19 @@ class Matching:
             self.end_oco_leg(taker)
         return stopped
 
+    def cancel_outliers(self, book: OrderBook, taker: Order, limit: int) -> Iterator[None]:
+        """Cancel the best makers while they are beyond a band that begins no auction: they would bar all trading."""
+        if book.rules[Rule.CANCEL_BEYOND_BAND] and self._state.level >= levels.CANCELLED_OUTLIERS:
+            while (found := book.first_maker(opposite(taker.side), [], limit)) and self.is_barred(book, found):
+                self.withdraw(book, found[1])
+                self.cancel(found[1], Reason.BEYOND_BAND)
+                yield
+
     def _trade(
         self, book: OrderBook, taker: Order, limit: int, self_trade: int, pegs: PegPrices
     ) -> Generator[None, None, Reason]:
         side, reach, shared = opposite(taker.side), self.reach(book, taker, limit), 0
+        self._is_first_trade = True
         if self.is_barred(book, book.first_maker(side, pegs, limit, reach.band)):
             return self._meet_band(book, taker)
         # Beyond its reach the taker meets only displayed orders, which may begin an auction.
@@ -120,35 +170,57 @@ class Matching:
             if key > reach.band:
                 return self._meet_band(book, taker)
             if key > min(reach):
-                return Reason.AMOUNT_OUT_OF_LIMITS if key > reach.notional else Reason.BEYOND_COLLAR
+                return reach.reason(key)
+            if taker.budget is not None and not self._fit_budget(taker, taker.budget // abs(key)):
+                break
+            if not (quantity := self._payable(book, taker, abs(key))):
+                return Reason.INSUFFICIENT_FUNDS
             is_own = self._is_own(taker, maker, self_trade)
             is_shared = book.rules[Rule.PRO_RATA] and not maker.peg and key != shared
             if is_shared and (is_own or not _is_top(book, maker)):
                 shared = key
-                yield from self._share(book, taker, maker, self_trade)
+                yield from self._share(book, taker, maker, quantity, self_trade)
             elif is_own:
                 self._prevent(book, taker, maker, self_trade)
                 yield
             else:
-                yield from self._fill(book, taker, maker, abs(key), min(taker.leaves, maker.shown))
+                yield from self._fill(book, taker, maker, abs(key), min(quantity, maker.shown))
         return NO_REASON
+
+    def _fit_budget(self, taker: Order, most: int) -> bool:
+        """Lower an order by amount to the lots that its budget is worth at the next price; whether it goes on."""
+        # Without any fill it is not filled, but cancelled.
+        if most < taker.leaves and (most or taker.cum):
+            self._state.set_leaves(taker, most)
+            self._reports.order(taker, ExecType.RESTATED, taker.status if most else OrdStatus.FILLED)
+        return most > 0
+
+    def _payable(self, book: OrderBook, taker: Order, price: int) -> int:
+        """How much of what it has left a taker can pay for in one fill: all, unless it buys without a hold."""
+        if not book.assets or taker.side != BUY or taker.price:
+            return taker.leaves
+        free = self._state.funds.spendable(book.assets, taker)
+        return min(taker.leaves, affordable(book.assets, book.rules, free) // price)
 
     def reach(self, book: OrderBook, taker: Order, limit: int) -> Reach:
         """How far the rules let a taker with a limit (0: none) trade."""
         side, (low, high) = opposite(taker.side), book.band()
-        collar, best = book.rules[Rule.COLLAR], book.best(side)
+        collar, best, funds = book.rules[Rule.COLLAR], book.best(side), MAX_INT64
+        is_market_buy = taker.side == BUY and not limit
+        # What it must trade is only sure if each lot is paid for out of its own part of the money.
+        if book.assets and is_market_buy and taker.least:
+            funds = affordable(book.assets, book.rules, self._state.funds.spendable(book.assets, taker) // taker.leaves)
         return Reach(
             price_key(side, best) + collar if collar and best and not limit else MAX_INT64,
-            self.highest_price(book, taker) if taker.side == BUY and not limit else MAX_INT64,
+            funds,
+            self.highest_price(taker) if is_market_buy else MAX_INT64,
             high if taker.side == BUY else -low,
         )
 
-    def highest_price(self, book: OrderBook, order: Order) -> int:
+    def highest_price(self, order: Order) -> int:
         """The highest price at which an order is within the maximum notionals of its instrument and its account."""
-        if self._state.level < levels.MARKET_NOTIONAL:
-            return MAX_INT64
-        own = self._state.accounts.position(order.account, order.instrument).max_order_amount
-        return min((most // order.leaves for most in (own, book.rules[Rule.MAX_AMOUNT]) if most), default=MAX_INT64)
+        most = self._state.level >= levels.MARKET_NOTIONAL and self._state.max_notional(order)
+        return most // order.leaves if most else MAX_INT64
 
     def is_barred(self, book: OrderBook, first: tuple[int, Order] | None) -> bool:
         """Whether the first order that a taker meets is itself outside the band, so that the taker trades with none."""
@@ -159,7 +231,7 @@ class Matching:
 
     def _meet_band(self, book: OrderBook, taker: Order) -> Reason:
         """Begin a volatility auction, if the taker will be in it; otherwise why the rest of it is cancelled."""
-        takes_part = not taker.is_immediate and not taker.peg and not book.rules[Rule.CANCEL_BEYOND_BAND]
+        takes_part = self._can_wait(taker) and not book.rules[Rule.CANCEL_BEYOND_BAND]
         if takes_part or self._state.level < levels.CANCELLING_BANDS:
             self.set_phase(book, Phase.VOLATILITY_AUCTION)
             return NO_REASON
@@ -168,16 +240,21 @@ class Matching:
 
     def set_phase(self, book: OrderBook, phase: Phase) -> None:
         """Let an instrument have a phase, without any effect on its orders."""
+        time, level = self._state.time, self._state.level
         if phase != book.rules[Rule.PHASE]:
             self._reports.phase(book.instrument, phase)
-        book.rules.begin_phase(phase, self._state.time)
+            # The statistics of a day can be read until the next one begins.
+            if book.rules[Rule.PHASE] == Phase.CLOSED and level >= levels.TRADING_DAYS:
+                book.set_statistics(time, NO_TRADES)
+        book.rules.begin_phase(phase, time)
+        book.plan(time, level)
 
     def _is_own(self, taker: Order, maker: Order, self_trade: int) -> bool:
         return self_trade != SelfTrade.ALLOWED and self._state.accounts.have_one_owner(taker.account, maker.account)
 
-    def _share(self, book: OrderBook, taker: Order, first: Order, self_trade: int) -> Iterator[None]:
-        """Pro rata: the orders at the best price share a taker that is smaller than all of them together."""
-        side, quantity = book.sides[first.side], taker.leaves
+    def _share(self, book: OrderBook, taker: Order, first: Order, quantity: int, self_trade: int) -> Iterator[None]:
+        """Pro rata: the orders at the best price share a taker's quantity, if they have more together."""
+        side = book.sides[first.side]
         total, shares = side.depth[first.price], []
         # There can be at most MAX_SHARES of this size.
         least = max(book.rules[Rule.MIN_SHARE], -(-quantity // MAX_SHARES))
@@ -187,7 +264,10 @@ class Matching:
                 shares.append((maker, share))
             yield
         for maker, share in shares:
-            yield from self._fill(book, taker, maker, maker.price, share)
+            # The fee of each fill is rounded up, so the money may end before the shares do.
+            if not (payable := self._payable(book, taker, maker.price)):
+                return
+            yield from self._fill(book, taker, maker, maker.price, min(share, payable))
 
     def _prevent(self, book: OrderBook, taker: Order, maker: Order, self_trade: int) -> None:
         """Orders of one owner lose quantity instead of trading."""
@@ -203,16 +283,19 @@ class Matching:
             self._state.set_leaves(taker, taker.leaves - taker_loss)
             kind = (ExecType.RESTATED, taker.status) if taker.leaves else (ExecType.CANCELED, OrdStatus.CANCELED)
             self._reports.order(taker, *kind, Reason.SELF_TRADE_PREVENTED)
+            self.lower_oco_leg(taker)
         if maker_loss == maker.leaves:
             self.withdraw(book, maker)
             self.cancel(maker, Reason.SELF_TRADE_PREVENTED)
         elif maker_loss:
             self.lower(book, maker, maker.leaves - maker_loss)
             self._reports.order(maker, ExecType.RESTATED, maker.status, Reason.SELF_TRADE_PREVENTED)
+            self.lower_oco_leg(maker)
 
-    def can_fill(self, book: OrderBook, taker: Order, quantity: int) -> Generator[None, None, bool]:
-        """Whether a new order would trade so much at once."""
-        side, limit, self_trade = opposite(taker.side), taker.price, taker.self_trade
+    def can_fill(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
+        """Whether a new order would trade as much at once as it must."""
+        side, limit, self_trade, quantity = opposite(taker.side), taker.price, taker.self_trade, taker.least
+        yield from self.cancel_outliers(book, taker, limit)
         pegs, reach = book.peg_prices(side, self._state.level), self.reach(book, taker, limit)
         first = book.first_maker(side, pegs, limit, reach.band)
         if not first or self.is_barred(book, first):
@@ -252,6 +335,12 @@ class Matching:
         # The next trade may go the other way.
         if book.waiting and self._state.level >= levels.STOPS_KEPT_ALWAYS:
             yield from keep_reached_stops(book)
+            # A taker's prices only get worse, so its first and its last trade are the highest and the lowest.
+            if self._is_first_trade and self._state.level >= levels.TRAILS_IN_SWEEPS:
+                yield from follow_last_price(book, self._state.level)
+        self._is_first_trade = False
+        if taker.budget is not None:
+            taker.budget -= price * quantity
         self._execute(book, taker, trade_id, price, quantity, Liquidity.TAKER)
         self._execute(book, maker, trade_id, price, quantity, Liquidity.MAKER)
         if maker.peg:
@@ -263,7 +352,7 @@ class Matching:
         yield
 
     def cross(self, book: OrderBook, bid: Order, ask: Order, price: int) -> None:
-        """Two displayed orders trade at the price of an auction."""
+        """Two orders trade at the price of an auction."""
         quantity = min(bid.shown, ask.shown)
         trade_id = self._note_trade(book, price, quantity)
         self._reports.trade_beside_book(UpdateAction.CROSSED, BUY, book.instrument, Fill(trade_id, price, quantity))
@@ -271,14 +360,15 @@ class Matching:
             self._execute(book, order, trade_id, price, quantity, Liquidity.AUCTION)
         for order in (bid, ask):
             # The update of the trade has the price of the auction, which need not be that of the order.
-            self._reports.update(UpdateAction.REDUCED, order, quantity)
+            if not order.peg:
+                self._reports.update(UpdateAction.REDUCED, order, quantity)
             self._take_shown(book, order, quantity)
 
     def _note_trade(self, book: OrderBook, price: int, quantity: int) -> int:
         """Returns the id of the trade."""
         state = self._state
         if state.level >= levels.SEQUENCES:
-            book.note_trade(state.time, price, quantity)
+            book.note_trade(state.time, state.level, price, quantity)
         state.last_trade_id += 1
         return state.last_trade_id
 
@@ -286,18 +376,27 @@ class Matching:
         self, book: OrderBook, order: Order, trade_id: int, price: int, quantity: int, liquidity: Liquidity
     ) -> None:
         """One side of a trade: release what was reserved for it, settle it, and report it."""
-        self._state.set_leaves(order, order.leaves - quantity)
+        state, assets, rules = self._state, book.assets, book.rules
+        state.outrun_leg(order)
+        state.set_leaves(order, order.leaves - quantity)
         order.cum += quantity
         if order.notional is not None:
             order.notional += price * quantity
-        booking = None
-        if book.rules[Rule.POSITIONS]:
-            fee_rate = book.rules[Rule.TAKER_FEE if liquidity == Liquidity.TAKER else Rule.MAKER_FEE]
-            booking = self._state.accounts.settle(order, price, quantity, fee_rate)
+        paid, fee, quote_fee = None, 0, 0
+        if assets:
+            due = fill_fee(assets, rules, order.side, price, quantity, liquidity)
+            paid = state.funds.settle(assets, order, price, quantity, due)
+            quote_fee = due if paid.fee_asset == assets.quote else 0
+        elif rules[Rule.POSITIONS]:
+            fee = fee_of(price * quantity, rules[Rule.TAKER_FEE if liquidity == Liquidity.TAKER else Rule.MAKER_FEE])
+        booking = state.accounts.settle(order, price, quantity, fee, quote_fee) if rules[Rule.POSITIONS] else None
         status = OrdStatus.PARTIALLY_FILLED if order.leaves else OrdStatus.FILLED
         reason = Reason.AUCTION if liquidity == Liquidity.AUCTION else NO_REASON
-        fill = Fill(trade_id, price, quantity, liquidity, booking)
+        fill = Fill(trade_id, price, quantity, liquidity, booking, paid)
         self._reports.order(order, ExecType.TRADE, status, reason, fill=fill)
+        if assets and paid and paid.fee:
+            state.funds.post(assets.fee_account, paid.fee_asset, paid.fee)
+            self._reports.fee(assets.fee_account, order, trade_id, paid)
 
     def _take_shown(self, book: OrderBook, maker: Order, quantity: int) -> None:
         """A part of a resting order has traded."""
@@ -308,19 +407,6 @@ class Matching:
                 # The next part of an iceberg queues behind the others, as at TSX and CME.
                 self.rest(book, maker)
         self.end_oco_leg(maker)
-
-
-def keep_reached_stops(book: OrderBook) -> Iterator[None]:
-    """Let the stops that the last trade has reached be triggered by any price, in the order that they have now."""
-    for side, orders in book.sides.items() if book.last_price else ():
-        nearest, reached = (-price_key(side, price) for price in (nearest_stop(side), book.last_price))
-        while (key := next(orders.stops.ordered_keys(after=nearest), None)) is not None and key <= reached:
-            order = next(iter(orders.stops.at(key)))
-            book.remove(order)
-            book.trail(order, 0, 0)
-            order.is_reached = True
-            book.add(order)
-            yield
 
 
 def _top_rule(order: Order) -> Rule:

@@ -3,11 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 from typing import Final, TypeAlias
 
 from matchengine.exchange import levels
-from matchengine.exchange.queries import DaySummary
-from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, SELL, Order, limited, opposite, pegged, price_key
+from matchengine.exchange.queries import DaySummary, InstrumentAssets
+from matchengine.exchange.reference.orders import (
+    AT_MARKET,
+    BUY,
+    FOR_CLOSE,
+    SELL,
+    Order,
+    limited,
+    opposite,
+    pegged,
+    price_key,
+)
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
@@ -25,8 +36,11 @@ class BookSide:
         self.displayed: Queues[Order] = Queues()
         #: What is shown at each price.
         self.depth: dict[int, int] = {}
+        #: Those that are reached like stops of this side, with the take-profit orders of the other one.
         self.stops: Queues[Order] = Queues()
-        #: The trailing stops once more, by their marks: the first one is passed first.
+        #: The trailing stops that wait for their activation prices.
+        self.inactive: Queues[Order] = Queues()
+        #: The active trailing stops once more, by their marks: the first one is passed first.
         self.trailing: Queues[Order] = Queues()
         #: By peg and offset.
         self.hidden: dict[tuple[int, int], Queues[Order]] = {}
@@ -36,6 +50,15 @@ class BookSide:
         for group in sorted(self.hidden):
             yield from self.hidden[group]
 
+    def at_market(self) -> Queues[Order]:
+        """The market orders that wait for an auction, the oldest first."""
+        return self.hidden.get((AT_MARKET, 0)) or Queues()
+
+    def first_to_cross(self, side: int, price: int) -> Order | None:
+        """The next order that trades in an auction at a price: market orders come before the book."""
+        order = self.at_market().first() or self.displayed.first()
+        return order if order and order.key <= price_key(side, price) else None
+
 
 class OrderBook:
     """It keeps orders, and decides nothing about them."""
@@ -43,7 +66,10 @@ class OrderBook:
     def __init__(self, rules: Rules) -> None:
         self.instrument = rules.instrument
         self.rules = rules
+        self.assets: InstrumentAssets | None = None
         self.sides = {BUY: BookSide(), SELL: BookSide()}
+        #: The open orders that end with the trading day, by their ids.
+        self.day_orders: dict[int, Order] = {}
         #: The number of the last report, and the price of the last trade.
         self.sequence = 0
         self.last_price = 0
@@ -56,6 +82,7 @@ class OrderBook:
         for side in self.sides.values():
             yield from side.displayed
             yield from side.stops
+            yield from side.inactive
             yield from side.hidden_orders()
 
     # --- queues ----------------------------------------------------------------------------
@@ -67,7 +94,7 @@ class OrderBook:
             queues = side.hidden.setdefault((order.peg, order.peg_offset), Queues())
         else:
             self._last_place = order.place = self._last_place + 1
-            queues = side.stops if order.stop else side.displayed
+            queues = self._stops_of(order) if order.stop else side.displayed
         queues.add(order.key, order.order_id, order)
         if queues is side.displayed:
             side.depth[order.price] = side.depth.get(order.price, 0) + order.shown
@@ -78,7 +105,7 @@ class OrderBook:
         """Take an order out of its queue."""
         side = self.sides[order.side]
         if order.stop:
-            side.stops.remove(order.key, order.order_id)
+            self._stops_of(order).remove(order.key, order.order_id)
             self.waiting -= 1
         elif order.peg:
             group = order.peg, order.peg_offset
@@ -93,6 +120,9 @@ class OrderBook:
             if not side.displayed.at(key):
                 del side.depth[order.price]
 
+    def _stops_of(self, order: Order) -> Queues[Order]:
+        return self.sides[order.side].inactive if order.activation else self.sides[order.stop_side].stops
+
     def show_less(self, order: Order, quantity: int) -> None:
         """Take a quantity from the part of a resting order that trades next."""
         order.shown -= quantity
@@ -100,13 +130,18 @@ class OrderBook:
             self.sides[order.side].depth[order.price] -= quantity
 
     def trail(self, order: Order, mark: int, distance: int) -> None:
-        """Let a stop trail a mark, behind the others that do; with the distance 0, it trails no longer."""
+        """Let a stop trail a mark, behind the others that do; with the mark 0, it does not trail now."""
         trailing = self.sides[order.side].trailing
-        if order.distance:
+        if order.mark:
             trailing.remove(price_key(order.side, order.mark), order.order_id)
         order.mark, order.distance = mark, distance
-        if distance:
+        if mark:
             trailing.add(price_key(order.side, mark), order.order_id, order)
+
+    def stops(self) -> Iterator[Order]:
+        """All orders that wait for a stop price, by :attr:`Order.rank`."""
+        bids, asks = self.sides[BUY], self.sides[SELL]
+        return chain(asks.stops, bids.stops, bids.inactive, asks.inactive)
 
     def for_close(self) -> Iterator[Order]:
         """The orders that wait for the closing auction."""
@@ -187,18 +222,39 @@ class OrderBook:
             return max(order.price, self.last_price)
         return max(order.price, best)
 
+    def hold_price(self, order: Order) -> int:
+        """The price at which an order without a limit holds funds if it comes, or is amended, now; 0 for none."""
+        return order.stop if self.assets and order.side == BUY and not order.price else 0
+
     # --- the day ---------------------------------------------------------------------------
 
-    def statistics(self, time: int) -> DaySummary:
-        """What has traded on the day of a time."""
-        return self._statistics if self._day == time // A_DAY else NO_TRADES
+    def plan(self, time: int, level: int) -> None:
+        """Note when the next phase begins by itself, and when the day ends."""
+        self.rules.plan(time)
+        self.plan_day(time, level)
+
+    def plan_day(self, time: int, level: int) -> None:
+        """Note when the day ends."""
+        if level >= levels.TRADING_DAYS:
+            self.rules.plan_day(time, has_day_orders=bool(self.day_orders))
+
+    def statistics(self, time: int, level: int) -> DaySummary:
+        """What has traded on the trading day, which without sessions is the day of a time in UTC."""
+        is_valid = self._day == time // A_DAY or (level >= levels.TRADING_DAYS and self.rules.has_sessions)
+        return self._statistics if is_valid else NO_TRADES
 
     def set_statistics(self, time: int, statistics: DaySummary) -> None:
         """Replace what has traded on the day of a time."""
         self._day, self._statistics = time // A_DAY, statistics
 
-    def note_trade(self, time: int, price: int, quantity: int) -> None:
+    def note_trade(self, time: int, level: int, price: int, quantity: int) -> None:
         """Add a trade to the day; the volume stays at the highest number that a snapshot holds."""
-        day, self.last_price = self.statistics(time), price
+        day, self.last_price = self.statistics(time, level), price
         prices = day.open or price, max(day.high, price), min(day.low or price, price)
         self.set_statistics(time, DaySummary(*prices, min(day.volume + quantity, MAX_INT64)))
+
+    def delist(self, level: int) -> None:
+        """Drop all rules.  With its sessions the day ends: no snapshot says on which date it has last traded."""
+        if level >= levels.TRADING_DAYS and self.rules.has_sessions:
+            self._statistics = NO_TRADES
+        self.rules.delist()

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import heapq
+from collections.abc import Generator, Iterable, Iterator
 from typing import Final
 
 import msgspec
 
+from matchengine.exchange import levels
 from matchengine.exchange.codec import Attributes
 from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Reason, Side, TimeInForce
 
-#: Stands in the place of a peg for an order that waits for the closing auction.
+#: These stand in the place of a peg: for a market order that waits for the next auction, and for a limit order that
+#: waits for the closing auction.
+AT_MARKET: Final = FLOATING + OrdType.MARKET
 FOR_CLOSE: Final = FLOATING + TimeInForce.AT_THE_CLOSE
 #: A whole price in the hundredths of a percent by which a stop may trail.
 WHOLE_PRICE: Final = 10_000
@@ -42,21 +47,39 @@ class Order(msgspec.Struct, gc=False):
     place: int = 0
     self_trade: int = 0
     expire_time: int = 0
+    #: Whether it ends with the trading day.
+    is_for_day: bool = False
     is_for_auction: bool = False
     is_for_opening: bool = False
-    #: Whether what is left must not be in the book: that of a market order, or of an immediate one.
-    is_immediate: bool = False
     #: The id of the order that is cancelled if this one trades, is triggered or ends, and the other way round.
     oco_leg: int = 0
+    #: Whether that has happened to the other leg, so that this one is about to be cancelled.
+    is_outrun: bool = False
+
+    #: What is locked for it, or for it and its OCO leg together.
+    held: int = 0
+    #: At which a buy without a limit holds funds while it waits.
+    hold_price: int = 0
+
+    # These count only while a new order takes.
+    #: Whether what is left then is cancelled.
+    is_immediate: bool = False
+    #: What it must trade at once, or else nothing.
+    least: int = 0
+    #: The ticks times lots that an order by amount has left.
+    budget: int | None = None
 
     stop: int = 0
     #: Whether the stop price was reached before the order could be triggered: then any price triggers it.
     is_reached: bool = False
-    #: For a trailing stop: ticks or, below 0, hundredths of a percent; and the best price since the order came.
+    is_take_profit: bool = False
+    #: For a trailing stop: ticks or, below 0, hundredths of a percent; and the best price since it has been active.
     distance: int = 0
     mark: int = 0
+    #: The price for which a trailing stop waits before it is active, or 0.
+    activation: int = 0
 
-    #: A floating Peg or FOR_CLOSE.
+    #: A floating Peg, AT_MARKET or FOR_CLOSE.
     peg: int = 0
     peg_offset: int = 0
 
@@ -79,24 +102,42 @@ class Order(msgspec.Struct, gc=False):
     @property
     def is_floating(self) -> bool:
         """Whether its price follows the book."""
-        return self.peg not in (0, FOR_CLOSE)
+        return self.peg not in (0, AT_MARKET, FOR_CLOSE)
+
+    @property
+    def stop_side(self) -> int:
+        """The side among whose stops it waits: a take-profit order is reached like a stop of the other side."""
+        return opposite(self.side) if self.is_take_profit else self.side
 
     @property
     def key(self) -> int:
         """By what it queues among its kind, the lowest first.
 
-        In the book that is the better price, among hidden orders the further limit, among stops the nearer stop price.
+        In the book that is the better price, among hidden orders the further limit, among stops the nearer stop price
+        or activation price.
         """
+        if self.activation:
+            return price_key(self.side, self.activation)
         if self.stop:
-            return -price_key(self.side, nearest_stop(self.side) if self.is_reached else self.stop)
+            side = self.stop_side
+            return -price_key(side, nearest_stop(side) if self.is_reached else self.stop)
         return price_key(self.side, self.price or (MAX_INT64 if self.side == BUY else 1))
 
     @property
     def rank(self) -> tuple[int, ...]:
         """The order of mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
         if self.stop:
-            return 1, self.instrument, -self.side, self.key, self.place
+            return 1, self.instrument, self.side if self.activation else -self.stop_side, self.key, self.place
         return 2 * bool(self.peg), self.instrument, self.side, self.peg, self.peg_offset, self.key, self.place
+
+
+def by_rank(orders: Iterable[Order]) -> Generator[None, None, Iterator[Order]]:
+    """Resting orders by the ranks that they have now; through a heap, because a sort could not pause."""
+    heap: list[tuple[tuple[int, ...], Order]] = []
+    for order in orders:
+        heapq.heappush(heap, (order.rank, order))
+        yield
+    return (heapq.heappop(heap)[1] for _ in range(len(heap)))
 
 
 def opposite(side: int) -> int:
@@ -131,9 +172,11 @@ def limited(side: int, price: int, limit: int) -> int:
     return best(price, limit or price)
 
 
-def trailed(side: int, mark: int, distance: int) -> int:
+def trailed(side: int, mark: int, distance: int, level: int) -> int:
     """The stop price at a distance from a mark, or 0 if there is none."""
     if distance < 0:
-        distance = mark * -distance // WHOLE_PRICE
+        # Rounded down, a distance would trigger before the price has moved that far, or even at the mark itself.
+        ticks, rest = divmod(mark * -distance, WHOLE_PRICE)
+        distance = ticks + (rest > 0 and level >= levels.ROUNDED_UP_TRAILS)
     stop = mark + distance if side == BUY else mark - distance
     return stop if mark and 0 < stop <= MAX_INT64 else 0

@@ -1,16 +1,17 @@
-"""Match, third part: what becomes of the orders when a phase begins."""
+"""Match, third part: what becomes of the orders when a phase begins, and when the day ends."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from itertools import chain
 from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.reference.auction_price import auction_result
+from matchengine.exchange.reference.funds import hold_per_lot
 from matchengine.exchange.reference.matching import Matching
-from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, SELL
+from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
+from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order, by_rank
 from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import ExecType, Phase, Reason, Rule
@@ -37,20 +38,80 @@ class Phases:
         self._matching.set_phase(book, phase)
         if must_cross:
             yield from self._uncross(book)
+        if must_cross or phase == Phase.CLOSED:
+            yield from self._end_market_orders(book)
         if must_cross or phase == Phase.CLOSED or is_next_day or is_other_auction:
             yield from self._end_auction_orders(book, phase)
         if phase == Phase.CLOSING_AUCTION:
             yield from self._admit(book)
+        if phase == Phase.CLOSED and self._state.level >= levels.TRADING_DAYS:
+            yield from self.end_day(book)
+
+    def pass_time(self, book: OrderBook) -> Iterator[None]:
+        """Let the next thing happen that is due.  The close ends the day itself, behind its auction."""
+        rules, time = book.rules, self._state.time
+        phase = rules.due_phase(time) if 0 < rules[Rule.DUE] <= time else None
+        if phase is None or (0 < rules[Rule.DAY_END] <= time and phase != Phase.CLOSED):
+            return self.end_day(book)
+        return self.begin(book, phase)
+
+    def end_day(self, book: OrderBook) -> Iterator[None]:
+        """Let the orders for the day expire.  The statistics of an instrument that has closed stay until it opens."""
+        state = self._state
+        for order in (yield from by_rank(book.day_orders.values())):
+            # Not one that has gone with its OCO leg.
+            if order.leaves:
+                self._matching.expire(book, order, NO_REASON)
+            yield
+        if book.rules[Rule.PHASE] != Phase.CLOSED:
+            book.set_statistics(state.time, NO_TRADES)
+        book.plan_day(state.time, state.level)
 
     def _uncross(self, book: OrderBook) -> Iterator[None]:
         """Let all orders that cross trade at one price; who trades is decided by price and time, as always."""
         price = (yield from auction_result(book, self._state.level)).price
+        while price and (yield from self._cut_market_buys(book, price)):
+            price = (yield from auction_result(book, self._state.level)).price
         if price and book.rules[Rule.STATIC_BAND]:
             book.rules[Rule.REFERENCE_PRICE] = price
-        bids, asks = book.sides[BUY].displayed, book.sides[SELL].displayed
-        while (bid := bids.first()) and (ask := asks.first()) and bid.price >= ask.price:
+        bids, asks = book.sides[BUY], book.sides[SELL]
+        while price and (bid := bids.first_to_cross(BUY, price)) and (ask := asks.first_to_cross(SELL, price)):
             self._matching.cross(book, bid, ask, price)
             yield
+
+    def _cut_market_buys(self, book: OrderBook, price: int) -> Generator[None, None, bool]:
+        """Leave each what it may buy at a price, and let it hold that; whether any has lost quantity."""
+        is_cut = False
+        for order in list(book.sides[BUY].at_market()):
+            leaves, reason = self._may_buy(book, order, price)
+            is_cut |= leaves < order.leaves
+            order.hold_price = price if book.assets else 0
+            if not leaves:
+                self._matching.withdraw(book, order)
+                self._matching.cancel(order, reason)
+            elif leaves < order.leaves:
+                self._matching.lower(book, order, leaves)
+                self._reports.order(order, ExecType.RESTATED, order.status, reason)
+            else:
+                self._state.hold(order)
+            yield
+        return is_cut
+
+    def _may_buy(self, book: OrderBook, order: Order, price: int) -> tuple[int, Reason]:
+        """How much of a market order its maximum notional and its funds allow, and which of them allows less."""
+        most = self._state.max_notional(order)
+        allowed = min(order.leaves, most // price) if most else order.leaves
+        if assets := book.assets:
+            payable = (self._state.funds.spendable(assets, order) + order.held) // hold_per_lot(assets, price)
+            if payable < allowed:
+                return payable, Reason.INSUFFICIENT_FUNDS
+        return allowed, Reason.AMOUNT_OUT_OF_LIMITS
+
+    def _end_market_orders(self, book: OrderBook) -> Iterator[None]:
+        for side in book.sides.values():
+            while order := side.at_market().first():
+                self._matching.expire(book, order, Reason.AUCTION_REMAINDER)
+                yield
 
     def _end_auction_orders(self, book: OrderBook, phase: Phase) -> Iterator[None]:
         """End orders that were only for another auction, and at the end of the day those that have waited for one."""

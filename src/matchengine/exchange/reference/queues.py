@@ -40,6 +40,10 @@ class Queues(Generic[_Item]):
         """The lowest key, or 0."""
         return self._blocks[0][0] if self._blocks else 0
 
+    def last_key(self) -> int:
+        """The highest key, or 0."""
+        return self._blocks[-1][-1] if self._blocks else 0
+
     def at(self, key: int) -> Collection[_Item]:
         """The items that have a key."""
         return self._queues[key].values() if key in self._queues else ()

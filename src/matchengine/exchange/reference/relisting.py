@@ -15,11 +15,10 @@ from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import MAX_INT64, RULE_UNITS, Rule, Unit
 
 _MAX_SUM: Final = 2**160 - 1
-#: The unit and the highest value of each field of a position.
+#: The unit and the highest value of each field of a position, but for the fees in the quote asset, which stay.
 _POSITION: Final = (
     *((unit, _MAX_SUM) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS, Unit.AMOUNT, Unit.AMOUNT)),
     *((unit, MAX_INT64) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS)),
-    (Unit.NONE, _MAX_SUM),
 )
 
 
@@ -46,18 +45,18 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
     positions = {}
     for (account, instrument), position in state.accounts.positions.items():
         if instrument == old.instrument:
-            fields = (exact(value, *how) for value, how in zip(astuple(position), _POSITION, strict=True))
-            positions[account, len(state.books) + 1] = Position(*fields)
+            fields = (exact(value, *how) for value, how in zip(astuple(position)[:-1], _POSITION, strict=True))
+            positions[account, len(state.books) + 1] = Position(*fields, position.quote_fees)
         else:
             positions[account, instrument] = position
         yield
     if misfits:
         return False
-    new, day = state.open_book(), old.statistics(time)
+    new, day = state.open_book(), old.statistics(time, state.level)
     for rule, value in rules:
         new.rules[rule] = value
     new.rules.steps, state.accounts.positions = steps, positions
     new.sequence, new.last_price = old.sequence, near(old.last_price)
     new.set_statistics(time, DaySummary(near(day.open), near(day.high), near(day.low), near(day.volume, Unit.LOTS)))
-    old.rules.delist()
+    old.delist(state.level)
     return True

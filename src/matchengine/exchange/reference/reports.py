@@ -7,20 +7,24 @@ from typing import Any, Final, NamedTuple
 
 from matchengine.exchange import levels
 from matchengine.exchange.books import BatchOutcome
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_answer_header
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_answer_header, shortfall_fields
 from matchengine.exchange.full_reports import (
     MAX_FULL_BYTES,
     ORDER_STATUS,
     POSITION_BYTES,
     SELF_TRADE_BITS,
+    BalancePart,
     FullReport,
     Liquidity,
+    MovementPart,
+    SettlementPart,
 )
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_ORDERS, REPORT
 from matchengine.exchange.reference.commands import DecodedCommand
+from matchengine.exchange.reference.funds import paid_asset
 from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdStatus, Reason, UpdateAction
+from matchengine.exchange.types import CommandType, ExecType, MovementKind, OrderFlag, OrdStatus, Reason, UpdateAction
 
 #: The flags of a command that full reports repeat.
 CHOICES: Final = SELF_TRADE_BITS | OrderFlag.POST_ONLY
@@ -30,13 +34,14 @@ _POSITIONS: Final = 256**POSITION_BYTES
 
 
 class Fill(NamedTuple):
-    """One side of a trade; ``booking`` is the fee and the position, if it was settled."""
+    """One side of a trade; ``booking`` is the fee and the position, if it was booked in one."""
 
     trade_id: int = 0
     price: int = 0
     quantity: int = 0
     liquidity: int = Liquidity.NONE
     booking: tuple[int, int] | None = None
+    settlement: SettlementPart | None = None
 
 
 _NO_FILL: Final = Fill()
@@ -107,7 +112,21 @@ class Reports:
             exec_type, status, order.side, reason, self.position, order.instrument, order.account, order.order_id,
             order.cl_ord_id, named, fill.trade_id, order.price, fill.price, fill.quantity, order.leaves, order.cum,
         )  # fmt: skip
-        self._write(report, order, self._number(order.instrument, order.account), fill)
+        assets = self._state.books[order.instrument].assets
+        balance = self._state.funds.balance(order.account, paid_asset(assets, order.side)) if assets else None
+        self._write(report, order, self._number(order.instrument, order.account), fill, balance)
+
+    def fee(self, account: int, payer: Order, trade_id: int, paid: SettlementPart) -> None:
+        """Tell the fee account what it has got of a fill.  No answer has this, and the instrument does not count it."""
+        state = self._state
+        sequence = state.accounts.next_sequence(account)
+        if self._is_recorded:
+            report = FullReport(
+                ExecType.MOVEMENT, 0, 0, 0, self.position, payer.instrument, account, 0, 0, 0, trade_id, 0, 0, 0, 0, 0,
+                sequence, self._index, state.time, balance=state.funds.balance(account, paid.fee_asset),
+                movement=MovementPart(paid.fee, MovementKind.FEE, payer.account),
+            )  # fmt: skip
+            self._full_reports.append(report.pack())
 
     def all_canceled(self, command: DecodedCommand, count: int) -> None:
         """Answer a mass cancellation."""
@@ -117,8 +136,9 @@ class Reports:
         )  # fmt: skip
         self._write(report, _NO_ORDER, self._number(command.instrument, command.account))
 
-    def reject(self, command: DecodedCommand, reason: Reason) -> None:
-        """Reject a command that is not about an open order."""
+    def reject(self, command: DecodedCommand, reason: Reason, shortfall: tuple[int, int] = (0, 0)) -> None:
+        """Reject a command that is not about an open order; ``shortfall`` counts for INSUFFICIENT_FUNDS."""
+        trade_id, *last = _shortfall_fields(reason, shortfall)
         side, order = command.side if command.side in (BUY, SELL) else 0, _NO_ORDER
         if command.type == CommandType.NEW:
             order = Order(
@@ -128,17 +148,21 @@ class Reports:
             )  # fmt: skip
         report = (
             ExecType.REJECTED, OrdStatus.REJECTED, side, reason, self.position, command.instrument, command.account,
-            0, command.cl_ord_id, command.orig_cl_ord_id, 0, command.price, 0, 0, 0, 0,
+            0, command.cl_ord_id, command.orig_cl_ord_id, trade_id, command.price, *last, 0, 0,
         )  # fmt: skip
         self._write(report, order)
 
-    def reject_amendment(self, command: DecodedCommand, order: Order | None, reason: Reason) -> None:
+    def reject_amendment(
+        self, command: DecodedCommand, order: Order | None, reason: Reason, shortfall: tuple[int, int] = (0, 0)
+    ) -> None:
         """Reject a CANCEL, REDUCE or REPLACE, with the state of its order if there is one."""
+        trade_id, *last = _shortfall_fields(reason, shortfall)
         status, instrument = (order.status, order.instrument) if order else (OrdStatus.REJECTED, command.instrument)
         order = order or _NO_ORDER
         report = (
             ExecType.CANCEL_REJECTED, status, order.side, reason, self.position, instrument, command.account,
-            order.order_id, command.cl_ord_id, command.orig_cl_ord_id, 0, order.price, 0, 0, order.leaves, order.cum,
+            order.order_id, command.cl_ord_id, command.orig_cl_ord_id, trade_id, order.price, *last, order.leaves,
+            order.cum,
         )  # fmt: skip
         self._write(report, order)
 
@@ -148,7 +172,7 @@ class Reports:
             ORDER_STATUS, order.status, order.side, NO_REASON, 0, order.instrument, order.account, order.order_id,
             order.cl_ord_id, 0, 0, order.price, 0, 0, order.leaves, order.cum,
         )  # fmt: skip
-        return self._full(report, order, (0, index, order.update_time), _NO_FILL)
+        return self._full(report, order, (0, index, order.update_time), _NO_FILL, None)
 
     def _number(self, instrument: int, account: int) -> int:
         """Count a report that is no rejection; returns its sequence among those of its account."""
@@ -160,19 +184,32 @@ class Reports:
             if self._is_recorded:
                 self._sequences.setdefault(instrument, book.sequence)
             book.sequence += 1
-        state.accounts.admit(account)
-        state.accounts.sequences[account] += 1
-        return state.accounts.sequences[account]
+        return state.accounts.next_sequence(account)
 
-    def _write(self, report: tuple[int, ...], order: Order, sequence: int = 0, fill: Fill = _NO_FILL) -> None:
+    def _write(
+        self,
+        report: tuple[int, ...],
+        order: Order,
+        sequence: int = 0,
+        fill: Fill = _NO_FILL,
+        balance: BalancePart | None = None,
+    ) -> None:
         """``report`` has the fields of :data:`~matchengine.exchange.layout.REPORT`."""
         self._reports.append(REPORT.pack(*report))
         if reason := report[3]:
             self.reasons[int(reason)] += 1
         if self._is_recorded:
-            self._full_reports.append(self._full(report, order, (sequence, self._index, self._state.time), fill))
+            place = sequence, self._index, self._state.time
+            self._full_reports.append(self._full(report, order, place, fill, balance))
 
-    def _full(self, report: tuple[int, ...], order: Order, place: tuple[int, int, int], fill: Fill) -> bytes:
+    def _full(
+        self,
+        report: tuple[int, ...],
+        order: Order,
+        place: tuple[int, int, int],
+        fill: Fill,
+        balance: BalancePart | None,
+    ) -> bytes:
         """``place`` is the sequence, the index and the time."""
         account, _, cl_ord_id, orig_cl_ord_id = report[6:10]
         fee, position = fill.booking or (None, None)
@@ -183,7 +220,7 @@ class Reports:
         fields: tuple[Any, ...] = (
             *report, *place, order.quantity, order.entry_time, order.ord_type, order.time_in_force, order.flags,
             fill.liquidity, order.notional or None, fee, position, order.attributes,
-            text(account, cl_ord_id), text(account, orig_cl_ord_id),
+            text(account, cl_ord_id), text(account, orig_cl_ord_id), balance, fill.settlement,
         )  # fmt: skip
         return FullReport(*fields).pack()
 
@@ -210,6 +247,10 @@ class Reports:
 def pack_update(action: UpdateAction, order: Order, quantity: int, trade_id: int = 0) -> bytes:
     """The book update about a displayed order."""
     return BOOK_UPDATE.pack(action, order.side, 0, order.instrument, order.order_id, order.price, quantity, trade_id)
+
+
+def _shortfall_fields(reason: Reason, shortfall: tuple[int, int]) -> tuple[int, int, int]:
+    return shortfall_fields(*shortfall) if reason == Reason.INSUFFICIENT_FUNDS else (0, 0, 0)
 
 
 def _chunks(records: list[bytes], most_bytes: int) -> tuple[bytes, ...]:

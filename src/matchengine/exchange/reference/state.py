@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.reference.accounts import Accounts
+from matchengine.exchange.reference.funds import Funds
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import FOR_CLOSE, Order
 from matchengine.exchange.reference.queues import Queues
@@ -27,11 +28,12 @@ class State:
         self.last_turn = 0
         self.books: dict[int, OrderBook] = {}
         self.accounts = Accounts()
+        self.funds = Funds()
         self.texts = Texts()
         self.orders: dict[int, Order] = {}
         #: By account and ``cl_ord_id``.
         self._names: dict[int, dict[int, Order]] = {}
-        #: The orders that end by time, and the rules that begin a phase by time.
+        #: The orders that end by time, and the rules that begin a phase or end the day by time.
         self.expiries: Queues[Order] = Queues()
         self.schedule: Queues[Rules] = Queues()
         self.anonymous: set[int] = set()
@@ -45,12 +47,25 @@ class State:
     # --- the life of an order --------------------------------------------------------------
 
     def open(self, order: Order) -> None:
-        """Take in an order, and reserve its quantity."""
+        """Take in an order, and reserve its quantity; it holds no funds before :meth:`hold`."""
         self.orders[order.order_id] = order
         self._names.setdefault(order.account, {})[order.cl_ord_id] = order
         self.accounts.reserve(order, order.leaves)
         if order.expire_time:
             self.expiries.add(order.expire_time, order.order_id, order)
+        if order.is_for_day:
+            self.books[order.instrument].day_orders[order.order_id] = order
+
+    def hold(self, order: Order) -> int:
+        """Let an order hold what it needs, after any change of its prices; returns how much more that is."""
+        assets = self.books[order.instrument].assets
+        return self.funds.hold(assets, order, self.orders.get(order.oco_leg)) if assets else 0
+
+    def outrun_leg(self, order: Order) -> None:
+        """An order trades, is triggered or ends: its OCO leg holds nothing, from now until it is cancelled."""
+        if order.oco_leg:
+            self.orders[order.oco_leg].is_outrun = True
+            self.hold(order)
 
     def rename(self, order: Order, cl_ord_id: int) -> None:
         """Give an open order another client id."""
@@ -67,17 +82,21 @@ class State:
             self.expiries.add(time, order.order_id, order)
 
     def set_leaves(self, order: Order, leaves: int) -> None:
-        """Change what is left of an open order, and what is reserved for it."""
+        """Change what is left of an open order, and what is reserved and held for it."""
         self.accounts.reserve(order, leaves - order.leaves)
         order.leaves = leaves
+        self.hold(order)
         if leaves:
             return
+        self.outrun_leg(order)
         names = self._names[order.account]
         del self.orders[order.order_id], names[order.cl_ord_id]
         if not names:
             del self._names[order.account]
         if order.expire_time:
             self.set_expiry(order, 0)
+        if order.is_for_day:
+            del self.books[order.instrument].day_orders[order.order_id]
         if order.distance:
             self.books[order.instrument].trail(order, 0, 0)
 
@@ -86,8 +105,13 @@ class State:
     def next_end(self) -> int:
         """When something comes about by time next, or 0."""
         rules = self.schedule.first()
-        times = self.expiries.first_key(), self.accounts.timers.first_key(), rules[Rule.DUE] if rules else 0
+        times = self.expiries.first_key(), self.accounts.timers.first_key(), rules.due if rules else 0
         return min(filter(None, times), default=0)
+
+    def max_notional(self, order: Order) -> int:
+        """The lower one of the maximum notionals of an order's instrument and account, or 0."""
+        own = self.accounts.position(order.account, order.instrument).max_order_amount
+        return min(filter(None, (own, self.books[order.instrument].rules[Rule.MAX_AMOUNT])), default=0)
 
     def find(self, account: int, cl_ord_id: int) -> Order | None:
         """An account's open order, or None."""
@@ -106,19 +130,24 @@ class State:
 
     def describe(self, order: Order, time: int) -> OpenOrder:
         """An open order as far as snapshots of all levels have it."""
+        end = self.books[order.instrument].rules[Rule.DAY_END] if order.is_for_day else order.expire_time
         return OpenOrder(
             order.order_id, order.account, order.cl_ord_id, order.instrument, order.side, order.price, order.leaves,
             order.cum, order.stop, order.peg if order.is_floating else 0, order.peg_offset,
             time_in_force=self._time_in_force(order, time),
-            expire_time=0 if order.is_for_auction else order.expire_time,
+            expire_time=0 if order.is_for_auction else end,
             display=order.display,
             trail=order.distance,
             self_trade=order.self_trade if order.stop or order.peg else 0,
             partner=order.oco_leg,
+            is_take_profit=order.is_take_profit,
+            activation_price=order.activation,
         )  # fmt: skip
 
     def _time_in_force(self, order: Order, time: int) -> TimeInForce:
         end = order.expire_time
+        if order.is_for_day:
+            return TimeInForce.AT_THE_CLOSE if order.is_for_auction else TimeInForce.DAY
         if order.is_for_auction:
             # An order from below SEPARATE_AUCTIONS is for whichever auction comes next, and has no end.
             is_closing = self.books[order.instrument].rules[Rule.PHASE] == Phase.CLOSING_AUCTION

@@ -6,11 +6,12 @@ from collections.abc import Iterator
 
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import WAITS
-from matchengine.exchange.reference.matching import Matching, keep_reached_stops
+from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key, trailed
+from matchengine.exchange.reference.orders import BUY, SELL, Order, price_key
 from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
+from matchengine.exchange.reference.stops import follow_last_price, keep_reached_stops
 from matchengine.exchange.types import ExecType, Reason
 
 
@@ -25,7 +26,7 @@ class Triggers:
     def run(self, book: OrderBook) -> Iterator[None]:
         """Go on until nothing is left to trade; each trade may reach more stops, which come before hidden orders."""
         while book.waiting:
-            yield from self._follow_last_price(book)
+            yield from self._pass_last_price(book)
             if stop := _reached_stop(book):
                 yield from self._trigger(book, stop)
             elif found := self._hidden_taker(book):
@@ -38,37 +39,30 @@ class Triggers:
                 return
             yield
 
-    def _follow_last_price(self, book: OrderBook) -> Iterator[None]:
-        """Move the trailing stops whose marks it has passed, and keep the stops that it has reached."""
-        last, level = book.last_price, self._state.level
-        for side, orders in book.sides.items() if last else ():
-            while (order := orders.trailing.first()) and orders.trailing.first_key() < price_key(side, last):
-                # Stops with one price are triggered in the order in which they have come to it.
-                book.remove(order)
-                book.trail(order, last, order.distance)
-                order.stop = trailed(side, last, order.distance)
-                book.add(order)
-                yield
+    def _pass_last_price(self, book: OrderBook) -> Iterator[None]:
+        """Move the trailing stops, and keep the stops that it has reached."""
+        level = self._state.level
+        yield from follow_last_price(book, level)
         if level >= (levels.STOPS_KEPT_ALWAYS if book.rules.is_continuous else levels.STOPS_KEPT_IN_AUCTIONS):
             yield from keep_reached_stops(book)
 
     def _trigger(self, book: OrderBook, order: Order) -> Iterator[None]:
-        matching = self._matching
+        state, matching = self._state, self._matching
         book.remove(order)
         book.trail(order, 0, 0)
-        order.stop, order.is_reached = 0, False
+        order.stop, order.hold_price, order.is_reached, order.is_take_profit = 0, 0, False, False
         order.flags &= ~WAITS
+        state.hold(order)
+        state.outrun_leg(order)
         self._reports.order(order, ExecType.TRIGGERED, order.status)
         matching.end_oco_leg(order)
+        yield from matching.cancel_outliers(book, order, order.price)
         # It was valued at its stop price when it came, and the book may be far from that now.
-        if book.valued_at(order, self._state.level) > matching.highest_price(book, order):
+        if book.valued_at(order, state.level) > matching.highest_price(order):
             stopped = Reason.AMOUNT_OUT_OF_LIMITS
         else:
             stopped = yield from matching.take(book, order, order.price, order.self_trade)
-        if order.leaves and order.price and not stopped:
-            matching.rest(book, order)
-        elif order.leaves:
-            matching.cancel(order, stopped or Reason.MARKET_REMAINDER)
+        matching.leave(book, order, stopped)
 
     def _hidden_taker(self, book: OrderBook) -> tuple[int, Order] | None:
         """The later one of two floating pegs that the best prices have brought together, behind its price."""

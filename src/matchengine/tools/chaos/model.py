@@ -47,7 +47,9 @@ class BookOrder(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     self_trade: int = 0
     is_for_auction: bool = False
     is_for_opening: bool = False
-    is_immediate: bool = False
+    is_for_day: bool = False
+    is_take_profit: bool = False
+    activation: int = 0
     expire_time: int = 0
     distance: int = 0
     mark: int = 0
@@ -203,6 +205,7 @@ def _book(state: State) -> Book:
     queues, accounts = state.books[_NUMBER], state.accounts
     sides = queues.sides.values()
     orders = [order for side in sides for order in side.displayed] + [order for side in sides for order in side.stops]
+    orders += [order for side in sides for order in side.inactive]
     orders += sorted((order for side in sides for order in side.hidden_orders()), key=lambda order: order.place)
     turns = [order.order_id for side in sides for order in side.trailing]
     ages = sorted(order.order_id for order in state.expiries)
@@ -223,7 +226,7 @@ def _open(state: State, order: Order, turns: list[int], ages: list[int]) -> Book
         **{field: getattr(order, field) for field in _COMMON},
         distance=order.distance,
         mark=order.mark,
-        turn=turns.index(order.order_id) - len(turns) if order.distance else 0,
+        turn=turns.index(order.order_id) - len(turns) if order.mark else 0,
         age=ages.index(order.order_id) - len(ages) if order.expire_time else 0,
         is_top=state.books[_NUMBER].rules[_TOPS[order.side - 1]] == order.order_id,
         oco_leg=state.orders[order.oco_leg].cl_ord_id if order.oco_leg else 0,

@@ -1,0 +1,132 @@
+"""Reserve and settle, in instruments with assets: balances, what orders hold of them, and what fills pay.
+
+Rules of this file.  What is locked is what open orders hold, plus what withdrawals have reserved.  A hold covers any
+split of its order into fills, so nothing falls below 0.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import msgspec
+
+from matchengine.exchange.full_reports import BalancePart, Liquidity, SettlementPart
+from matchengine.exchange.queries import InstrumentAssets
+from matchengine.exchange.reference.orders import BUY, Order, opposite
+from matchengine.exchange.reference.rules import Rules
+from matchengine.exchange.types import WHOLE_RATE, Rule
+
+
+class Holding(msgspec.Struct, gc=False):
+    """What an account has of an asset; ``reserved`` is the part of ``locked`` that withdrawals have."""
+
+    free: int = 0
+    locked: int = 0
+    reserved: int = 0
+
+
+class Funds:
+    """``balances`` are by account and asset."""
+
+    def __init__(self) -> None:
+        self.balances: defaultdict[tuple[int, int], Holding] = defaultdict(Holding)
+
+    def balance(self, account: int, asset: int) -> BalancePart:
+        """What an account has of an asset now."""
+        found = self.balances.get((account, asset)) or Holding()
+        return BalancePart(asset, found.free, found.locked)
+
+    def spendable(self, assets: InstrumentAssets, order: Order) -> int:
+        """What is free of the asset that an order pays with."""
+        return self.balance(order.account, paid_asset(assets, order.side)).free
+
+    def post(self, account: int, asset: int, free_change: int, reserved_change: int = 0) -> None:
+        """Change a balance, apart from holds."""
+        balance = self.balances[account, asset]
+        balance.free += free_change
+        balance.locked += reserved_change
+        balance.reserved += reserved_change
+
+    # --- reserve ---------------------------------------------------------------------------
+
+    def hold(self, assets: InstrumentAssets, order: Order, leg: Order | None) -> int:
+        """Lock what an order needs as it is now, and free the rest; returns how much more is locked.
+
+        Only one of two OCO legs can trade, so they hold the larger of their holds, which is noted with ``order``.
+        """
+        needed, before = own_hold(assets, order), order.held
+        if leg:
+            needed, before = max(needed, own_hold(assets, leg)), before + leg.held
+            leg.held = 0
+        order.held = needed
+        balance = self.balances[order.account, paid_asset(assets, order.side)]
+        balance.free -= needed - before
+        balance.locked += needed - before
+        return needed - before
+
+    # --- settle ----------------------------------------------------------------------------
+
+    def settle(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, fee: int) -> SettlementPart:
+        """Let an order whose hold has fallen pay for a fill, and receive what it has traded for."""
+        base, quote = quantity * assets.base_per_lot, price * quantity * assets.quote_per_amount
+        paid, received = (quote, base) if order.side == BUY else (base, quote)
+        received_asset = paid_asset(assets, opposite(order.side))
+        fee_asset = received_asset if assets.is_fee_received else assets.quote
+        self.post(order.account, paid_asset(assets, order.side), -paid)
+        self.post(order.account, received_asset, received)
+        self.post(order.account, fee_asset, -fee)
+        after = self.balance(order.account, received_asset)
+        return SettlementPart(paid, received, fee, fee_asset, received_asset, after.free, after.locked)
+
+
+def paid_asset(assets: InstrumentAssets, side: int) -> int:
+    """The asset that the orders of a side pay with."""
+    return assets.quote if side == BUY else assets.base
+
+
+def own_hold(assets: InstrumentAssets, order: Order) -> int:
+    """What an order holds, apart from its OCO leg; nothing for a market order to buy."""
+    if order.is_outrun:
+        return 0
+    if order.side != BUY:
+        return order.leaves * assets.base_per_lot
+    return order.leaves * hold_per_lot(assets, order.price or order.hold_price)
+
+
+def hold_per_lot(assets: InstrumentAssets, price: int) -> int:
+    """What a buy holds for each lot.  The fee is rounded for the lot, because each may be a fill of its own."""
+    notional = price * assets.quote_per_amount
+    return notional + (0 if assets.is_fee_received else fee_of(notional, assets.max_fee))
+
+
+def fee_of(amount: int, rate: int) -> int:
+    """So many millionths of an amount, rounded up; a rebate, which is below 0, is thereby rounded towards 0."""
+    return -(-amount * rate // WHOLE_RATE)
+
+
+def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: Liquidity) -> int:
+    """The fee of one side of a trade.  A rebate comes out of the taker's fee, and an auction has no taker."""
+    is_in_base = assets.is_fee_received and side == BUY
+    amount = quantity * (assets.base_per_lot if is_in_base else price * assets.quote_per_amount)
+    takers = 0 if liquidity == Liquidity.AUCTION else fee_of(amount, rules[Rule.TAKER_FEE])
+    return takers if liquidity == Liquidity.TAKER else max(fee_of(amount, rules[Rule.MAKER_FEE]), -takers)
+
+
+def cost(assets: InstrumentAssets, rules: Rules, notional: int) -> int:
+    """What a taker pays for ticks times lots in one fill."""
+    amount = notional * assets.quote_per_amount
+    return amount + fee_of(amount, _rate_on_top(assets, rules))
+
+
+def affordable(assets: InstrumentAssets, rules: Rules, amount: int) -> int:
+    """The most ticks times lots whose :func:`cost` an amount covers."""
+    return amount * WHOLE_RATE // (WHOLE_RATE + _rate_on_top(assets, rules)) // assets.quote_per_amount
+
+
+def _rate_on_top(assets: InstrumentAssets, rules: Rules) -> int:
+    return 0 if assets.is_fee_received else rules[Rule.TAKER_FEE]
+
+
+def is_fee_rate(assets: InstrumentAssets | None, rate: int) -> bool:
+    """Whether an instrument can have a rate: holds must cover it, and rebates are only paid in the quote asset."""
+    return rate <= assets.max_fee if assets and not assets.is_fee_received else rate >= 0
