@@ -34,7 +34,7 @@ def archive(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Write all trades and reports into Parquet files until Ctrl-C, a file for each day.
+    """Write all trades, reports and movements into Parquet files until Ctrl-C, a file for each day.
 
     Example: `matchengine archive --dir archive`
 
@@ -48,7 +48,7 @@ def archive(
     dir
         Directory for the files; see docs/data.md.
     account
-        Not everything, but the reports about the orders of this account. The option may be repeated.
+        Not everything, but the reports and movements of this account. The option may be repeated.
     books
         Also write each change of the books.
     allow_gaps

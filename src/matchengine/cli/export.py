@@ -20,7 +20,7 @@ from matchengine.util.printable import json_line
 if TYPE_CHECKING:
     from matchengine.export.postgres import ExportProgress
 
-app = App(name="export", help="Copy orders, executions and trades from the journal into a database.")
+app = App(name="export", help="Copy orders, executions, trades and movements from the journal into a database.")
 
 _ONCE_TIMEOUT_S: Final = 60
 _LINE_S: Final = 5
@@ -40,7 +40,7 @@ def postgres(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Write the orders, executions and trades of all accounts into PostgreSQL until Ctrl-C.
+    """Write the orders, executions, trades and movements of all accounts into PostgreSQL until Ctrl-C.
 
     Example: `matchengine export postgres postgresql://exporter@localhost/venue`
 
@@ -113,4 +113,4 @@ def _text(progress: ExportProgress) -> str:
     return (
         f"up to log index {progress.index}{f' ({last:%Y-%m-%dT%H:%M:%SZ})' if progress.exchange_time else ''}: "
         f"{progress.orders:,} orders, {progress.executions:,} executions and {progress.trades:,} trades written"
-    )
+    ) + f", and {progress.movements:,} movements" * bool(progress.movements)

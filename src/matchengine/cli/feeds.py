@@ -31,7 +31,7 @@ from matchengine.cli.past import (
     print_pages,
     row_printer,
 )
-from matchengine.cli.rows import CANDLE_CSV, CANDLE_TABLE, ORDER_TABLE, REPORT_CSV, TRADE_CELLS
+from matchengine.cli.rows import CANDLE_CSV, CANDLE_TABLE, ORDER_TABLE, REPORT_CSV, TRADE_CSV, TRADE_TABLE
 from matchengine.cli.show import (
     console,
     ladder,
@@ -180,7 +180,7 @@ def trades(
         raise ValueError("--origin is the beginning of a candle; add --candles")
     interval = duration_ns("--candles", candles) if candles else None
     bounds = paging(from_, to, last)
-    columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_CELLS, TRADE_CELLS)
+    columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_TABLE, TRADE_CSV)
     print_rows = row_printer(*columns, json=json, csv=csv)
 
     async def read() -> Exit:

@@ -67,6 +67,8 @@ for _name, _place in {
     "order": "orders:order",
     "orders": "feeds:orders",
     "executions": "past:executions",
+    "movements": "movements:movements",
+    "statement": "movements:statement",
     "parties": "past:parties",
     "quote": "book:quote",
     "book": "book:book",

@@ -154,7 +154,7 @@ async def _print_by_sequence(
 
 def _print_lines(reports: Sequence[pb.Report], *, has_accounts: bool) -> None:
     for report in reports:
-        print(f"account {report.account}: " * has_accounts + execution_line(report))
+        print(f"account {report.account}: " * has_accounts + execution_line(report) + "  busted" * report.busted)
 
 
 def parties(
@@ -227,11 +227,13 @@ def require_one_format(*, json: bool, csv: bool) -> None:
         raise ValueError("--json and --csv: give one of them")
 
 
-def row_printer(table: Sequence[Column], cells: Sequence[Column], *, json: bool, csv: bool) -> PrintRows:
+def row_printer(
+    table: Sequence[Column], cells: Sequence[Column], *, json: bool, csv: bool, as_json: Callable[[Any], str] = to_json
+) -> PrintRows:
     """What prints rows with the columns of ``table``, as CSV with ``cells``, or each as a line of JSON."""
     require_one_format(json=json, csv=csv)
     if json:
-        return lambda rows: sys.stdout.writelines(f"{to_json(row)}\n" for row in rows)
+        return lambda rows: sys.stdout.writelines(f"{as_json(row)}\n" for row in rows)
     return CsvRows(cells) if csv else TableRows(table)
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeAlias
 
 from matchengine.cli.show import attributes, moment, status_words
 from matchengine.util.printable import json_line, printable
-from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
+from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 
 #: How the values of some kinds are written.
 _Formats: TypeAlias = Mapping[CellType, Callable[[Any], str]]
@@ -28,6 +28,7 @@ _NUMBERS: Final = (CellType.ID, CellType.ACCOUNT, CellType.COUNT, CellType.DECIM
 #: A client id is one cell, whether it is a number or a text.
 _REPORT_CELLS: Final = {
     **REPORT_COLUMNS,
+    "busted": BUSTED,
     "client_id": Column("client_id", CellType.TEXT, lambda report: report.text_id or str(report.cl_ord_id or "")),
     "orig_client_id": Column("orig_client_id", CellType.TEXT, lambda r: r.orig_text_id or str(r.orig_cl_ord_id or "")),
     "partner": Column("partner", CellType.TEXT, lambda report: str(report.partner or "")),
@@ -45,12 +46,13 @@ REPORT_CSV: Final = _pick(
     "time sequence account symbol side order_id client_id orig_client_id exec_type ord_status reason "
     "trade_id last_qty last_px fee liquidity position order_qty price leaves_qty cum_qty avg_px cum_notional "
     "entry_time ord_type time_in_force expire_time stop_price trail display_quantity min_quantity "
-    "peg peg_offset floating post_only self_trade partner",
+    "peg peg_offset floating post_only self_trade partner fee_asset busted",
 )
 ORDER_TABLE: Final = _pick(
     _REPORT_CELLS, "entry_time account order_id client_id symbol side order_qty price cum_qty avg_px status attributes"
 )
-TRADE_CELLS: Final = list(TRADE_COLUMNS.values())
+TRADE_TABLE: Final = [*TRADE_COLUMNS.values(), Column("", CellType.WORD, lambda trade: "busted" * trade.busted)]
+TRADE_CSV: Final = [*TRADE_COLUMNS.values(), BUSTED]
 CANDLE_CSV: Final = list(CANDLE_COLUMNS.values())
 CANDLE_TABLE: Final = _pick(CANDLE_COLUMNS, "time open high low close volume notional trades")
 

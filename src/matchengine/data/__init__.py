@@ -1,4 +1,4 @@
-"""Orders, executions, trades, books and candles as tables of Apache Arrow, for notebooks and research.
+"""Orders, executions, trades, movements, books and candles as tables of Apache Arrow, for notebooks and research.
 
 A table becomes a pandas frame with ``table.to_pandas()`` and a polars frame with ``polars.from_arrow(table)``.  Prices
 and quantities are exact decimals, and times are the exchange's, in UTC.
@@ -12,7 +12,7 @@ except ModuleNotFoundError as error:
     ) from error
 
 from matchengine.data.candles import candles
-from matchengine.data.history import daily_statistics, executions, orders, past_candles, trades
+from matchengine.data.history import daily_statistics, executions, movements, orders, past_candles, statement, trades
 from matchengine.data.order_flow import order_flow, send_orders
 from matchengine.data.tables import book
 
@@ -21,9 +21,11 @@ __all__ = [
     "candles",
     "daily_statistics",
     "executions",
+    "movements",
     "order_flow",
     "orders",
     "past_candles",
     "send_orders",
+    "statement",
     "trades",
 ]

@@ -28,8 +28,9 @@ from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
-from matchengine.venue.client.columns import Column
+from matchengine.venue.client.columns import MOVEMENT_COLUMNS, Column
 from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.reader import ExchangeReader
 
@@ -42,6 +43,7 @@ _TIMEOUT_S: Final = 60
 _EVERYTHING: Final[dict[str, tuple[Mapping[str, Column], Callable[[LogEntries], Iterator[Sequence[Any]]]]]] = {
     "trades": (journal_rows.ALL_TRADE_COLUMNS, journal_rows.trade_slices),
     "reports": (journal_rows.ALL_REPORT_COLUMNS, journal_rows.report_slices),
+    "movements": (journal_rows.ALL_MOVEMENT_COLUMNS, journal_rows.movement_slices),
     "books": (journal_rows.ALL_BOOK_COLUMNS, journal_rows.book_slices),
 }
 
@@ -96,7 +98,7 @@ class ArchivedFeed(ABC):
 
 
 class ArchivedJournal(ArchivedFeed):
-    """The trades, the reports or the books of the whole exchange.  The sequence is the log index."""
+    """The trades, the reports, the movements or the books of the whole exchange.  The sequence is the log index."""
 
     row_id = "log_index"
 
@@ -116,7 +118,7 @@ class ArchivedJournal(ArchivedFeed):
     async def follow(self, after: int) -> AsyncGenerator[FeedRows]:
         """See :class:`ArchivedFeed`."""
         columns, slices = _EVERYTHING[self.kind]
-        is_reports = self.kind == "reports"
+        is_reports = self.kind in ("reports", "movements")
         stream = self._reader.drop_copy(after=after, reports=is_reports, updates=not is_reports, gaps=True)
         async with aclosing(portions(stream)) as journal:
             async for entries in journal:
@@ -177,13 +179,24 @@ class ArchivedReports(ArchivedFeed):
         """See :class:`ArchivedFeed`."""
         async with aclosing(self._reader.report_batches(after=after)) as batches:
             async for batch in batches:
-                reports = batch.rows()
-                rows = report_table(reports, batch.sequence - len(reports) + 1)
-                yield FeedRows(rows, batch.sequence, batch.gap, batch.complete_since)
+                yield FeedRows(self._rows(batch), batch.sequence, batch.gap, batch.complete_since)
+
+    def _rows(self, batch: ReportBatch) -> pa.Table:
+        reports = batch.rows()
+        return report_table(reports, batch.sequence - len(reports) + 1)
 
     async def has_row(self, row_id: int, time_ns: int) -> bool:  # noqa: ARG002 - a time tells enough
         """See :class:`ArchivedFeed`."""
         return bool((await self._reader.past_reports(since=time_ns, until=time_ns + 1, limit=1)).reports)
+
+
+class ArchivedMovements(ArchivedReports):
+    """The changes of the balances of the reader's account.  Those of one report have its sequence."""
+
+    kind = "movements"
+
+    def _rows(self, batch: ReportBatch) -> pa.Table:
+        return column_table(MOVEMENT_COLUMNS, batch.movements())
 
 
 class ArchivedBooks(ArchivedFeed):
@@ -401,5 +414,9 @@ async def _feeds(
     return [
         *(ArchivedTrades(reader, symbol) for symbol in symbols),
         *(ArchivedBooks(reader, symbol, nodes) for symbol in symbols if settings.has_books),
-        *(ArchivedReports(reader.for_account(account), str(account)) for account in dict.fromkeys(settings.accounts)),
+        *(
+            feed(reader.for_account(account), str(account))
+            for account in dict.fromkeys(settings.accounts)
+            for feed in (ArchivedReports, ArchivedMovements)
+        ),
     ]

@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack, cast
 
 import pyarrow as pa
 
-from matchengine.data.tables import candle_table, joined, report_table, trade_table
+from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table
 from matchengine.errors import GapError
 from matchengine.venue.client.arguments import Duration, Time
+from matchengine.venue.client.columns import BUSTED, MOVEMENT_COLUMNS, REPORT_COLUMNS, STATEMENT_COLUMNS, TRADE_COLUMNS
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ _Part: TypeAlias = tuple[pa.Table, GapError | None]
 
 #: Warnings name the line that has called a function of this file.
 _CALLER: Final = 3
+_TRADES: Final = {**TRADE_COLUMNS, BUSTED.name: BUSTED}
+_EXECUTIONS: Final = {**REPORT_COLUMNS, BUSTED.name: BUSTED}
 
 
 class Selection(TypedDict, total=False):
@@ -45,7 +48,7 @@ def trades(
 ) -> pa.Table:
     """The trades of an instrument, the oldest first: from the time ``since`` on and before ``until``.
 
-    In the place of these, ``after`` is a sequence of the instrument's feed.
+    In the place of these, ``after`` is a sequence of the instrument's feed, which lacks the column ``busted``.
     """
     has_range = since is not None or until is not None
     if after and has_range:
@@ -53,7 +56,9 @@ def trades(
     if not after:
         try:
             pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
-            return _whole(_parts(pages, lambda page: trade_table(page.trades), f"older trades of {symbol}"))
+            return _whole(
+                _parts(pages, lambda page: column_table(_TRADES, [*page.trades]), f"older trades of {symbol}")
+            )
         except NoJournalError:
             if has_range:
                 raise
@@ -67,7 +72,7 @@ def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection
     """
     try:
         pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
-        return _whole(_parts(pages, lambda page: report_table(page.reports), "older reports"))
+        return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, [*page.reports]), "older reports"))
     except NoJournalError:
         if selection:
             raise
@@ -78,6 +83,28 @@ def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
     """The last report about each order of the reader's account, open or not; times select by ``entry_time``."""
     pages = reader.pages(reader.past_orders, limit=MAX_PAGE_ROWS, **selection)
     return _whole(_parts(pages, lambda page: report_table(page.reports), "older orders"))
+
+
+def movements(
+    reader: ExchangeReader,
+    *,
+    asset: str = "",
+    since: Time | None = None,
+    until: Time | None = None,
+    all_accounts: bool = False,
+) -> pa.Table:
+    """Every change of the balances of the reader's account, the oldest first."""
+    pages = reader.pages(
+        reader.past_movements, asset=asset, since=since, until=until, all_accounts=all_accounts, limit=MAX_PAGE_ROWS
+    )
+    return _whole(_parts(pages, lambda page: column_table(MOVEMENT_COLUMNS, [*page.movements]), "older movements"))
+
+
+def statement(
+    reader: ExchangeReader, *, asset: str = "", since: Time | None = None, until: Time | None = None
+) -> pa.Table:
+    """A row for each asset; see :meth:`matchengine.ExchangeReader.statement`."""
+    return column_table(STATEMENT_COLUMNS, reader.statement(asset=asset, since=since, until=until))
 
 
 def past_candles(

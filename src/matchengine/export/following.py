@@ -73,7 +73,7 @@ async def portions(stream: AsyncGenerator[LogEntries]) -> AsyncGenerator[LogEntr
 
 def _joined(parts: list[LogEntries]) -> LogEntries:
     batches = [batch for part in parts for batch in part.batches]
-    return LogEntries(parts[0].after, parts[-1].index, batches, parts[-1].instruments)
+    return LogEntries(parts[0].after, parts[-1].index, batches, parts[-1].instruments, assets=parts[-1].assets)
 
 
 async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bool:

@@ -191,6 +191,7 @@ class PostgresExport:
             before.orders + written.orders,
             before.executions + written.executions,
             before.trades + written.trades,
+            before.movements + written.movements,
             position.index,
             position.time,
         )

@@ -15,12 +15,20 @@ from psycopg import AsyncConnection, sql
 
 from matchengine.errors import DataDirError
 from matchengine.export.following import ExportPosition
-from matchengine.export.rows import ALL_REPORT_COLUMNS, ALL_TRADE_COLUMNS, report_slices, trade_slices
+from matchengine.export.rows import (
+    ALL_MOVEMENT_COLUMNS,
+    ALL_REPORT_COLUMNS,
+    ALL_TRADE_COLUMNS,
+    movement_slices,
+    report_slices,
+    trade_slices,
+)
 from matchengine.venue.client.columns import CellType, Column
 from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow
 
-SCHEMA_VERSION: Final = 1
+SCHEMA_VERSION: Final = 2
 #: Any number that other programs are unlikely to use.
 _CREATION_LOCK: Final = int.from_bytes(b"matcheng")
 
@@ -32,13 +40,19 @@ _ATTRIBUTES: Final = (
     "ord_type time_in_force expire_time stop_price trail display_quantity min_quantity post_only self_trade peg "
     "peg_offset floating partner"
 )
+_FILL: Final = "sequence trade_id last_px last_qty liquidity fee position fee_asset"
+_MOVEMENT: Final = (
+    "time log_index sequence account asset kind amount balance reserved symbol order_id trade_id other_account source "
+    "number"
+)
 #: Each column is named here, so that one more in frames does not change the schema.
 _TABLES: Final = {
     table: [columns[name] for name in names.split()]
     for table, columns, names in (
         ("orders", ALL_REPORT_COLUMNS, f"{_ORDER} reason entry_time {_ATTRIBUTES}"),
-        ("executions", ALL_REPORT_COLUMNS, f"{_ORDER} sequence trade_id last_px last_qty liquidity fee position"),
+        ("executions", ALL_REPORT_COLUMNS, f"{_ORDER} {_FILL}"),
         ("trades", ALL_TRADE_COLUMNS, "time log_index symbol trade_id price quantity taker"),
+        ("movements", ALL_MOVEMENT_COLUMNS, _MOVEMENT),
     )
 }
 _TYPES: Final = {
@@ -74,6 +88,21 @@ CREATE TABLE export_breaks (
     written_at timestamptz NOT NULL DEFAULT now(), written_by text NOT NULL DEFAULT current_user
 );
 """
+#: For new tables as well.  No row is rewritten, and there was no money before.
+_FROM_VERSION_1: Final = """
+ALTER TABLE executions ADD IF NOT EXISTS fee_asset text, ADD busted boolean NOT NULL DEFAULT false;
+ALTER TABLE trades ADD busted boolean NOT NULL DEFAULT false;
+ALTER TABLE movements ADD PRIMARY KEY (account, sequence, asset, kind, generation);
+CREATE INDEX ON movements (account, asset, time);
+CREATE INDEX ON movements (trade_id);
+CREATE INDEX ON movements USING brin (time);
+UPDATE export_position SET schema_version = 2;
+"""
+#: A restored cluster may bust a trade of the generation before it.
+_MARK_BUSTED: Final = """
+UPDATE {0} SET busted = true WHERE (trade_id, generation) IN
+    (SELECT trade_id, max(generation) FROM {0} WHERE trade_id = ANY(%s::numeric[]) GROUP BY trade_id)
+"""
 
 
 class PositionMovedError(Exception):
@@ -86,6 +115,7 @@ class WrittenRows(msgspec.Struct):
     orders: int = 0
     executions: int = 0
     trades: int = 0
+    movements: int = 0
 
 
 class PostgresTables:
@@ -101,7 +131,7 @@ class PostgresTables:
         self._schema = schema
 
     async def open(self) -> None:
-        """Create the tables unless they are there, and read the position; DataDirError for a newer schema."""
+        """Create the tables or bring them up to date, and read the position; DataDirError for a newer schema."""
         async with self._transaction():
             # Two exporters may begin at the same time.
             await self._connection.execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
@@ -111,23 +141,31 @@ class PostgresTables:
                 await self._connection.execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
             if table is None:
                 await self._connection.execute("".join(_definitions()) + _KEYS_AND_POSITION)
-                await self._connection.execute("INSERT INTO export_position VALUES (%s, 1, '', 0, 0)", [SCHEMA_VERSION])
+                await self._connection.execute("INSERT INTO export_position VALUES (1, 1, '', 0, 0)")
+            older = await self._connection.execute("SELECT FROM export_position WHERE schema_version = 1 FOR UPDATE")
+            if older.rowcount:
+                await self._connection.execute("".join(_definitions()) + _FROM_VERSION_1)
             self.generation, self.position = await self._lock_position()
 
     async def add(self, entries: LogEntries, cluster: str) -> WrittenRows:
         """Write the rows of the entries that follow the position."""
-        written, time = WrittenRows(), self.position.time
+        written, time, busted = WrittenRows(), self.position.time, list[int]()
         async with self._change():
             for reports in report_slices(entries):
                 # Rejections have no sequence, and change no order.
                 accepted = [report for report in reports if report.sequence]
                 time = accepted[-1].exchange_time if accepted else time
-                if orders := {report.order_id: report for report in accepted if report.order_id}:
+                busted += [report.trade_id for report in accepted if report.exec_type == "H"]
+                if orders := {report.order_id: report for report in accepted if changes_order(report)}:
                     written.orders += await self._merge_orders([*orders.values()])
                 if fills := [report for report in accepted if report.exec_type == "F"]:
                     written.executions += await self._copy("executions", fills)
             for trades in trade_slices(entries):
                 written.trades += await self._copy("trades", trades)
+            for movements in movement_slices(entries):
+                written.movements += await self._copy("movements", movements)
+            for table in ("executions", "trades") if busted else ():
+                await self._connection.execute(sql.SQL(_MARK_BUSTED).format(sql.Identifier(table)), [busted])
             await self._move(ExportPosition(cluster, entries.index, time))
         return written
 
@@ -227,4 +265,4 @@ def _definitions() -> Iterator[str]:
             *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
             *(f"{_name(column)} {_TYPES[column.kind]}" for column in columns),
         ]
-        yield f"CREATE TABLE {table} ({', '.join(definitions)}, generation integer NOT NULL);\n"
+        yield f"CREATE TABLE IF NOT EXISTS {table} ({', '.join(definitions)}, generation integer NOT NULL);\n"

@@ -14,9 +14,10 @@ import msgspec
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.types import Side, UpdateAction
-from matchengine.v1.journal_pb2 import JournalBatch
-from matchengine.venue.client.columns import REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
+from matchengine.v1.journal_pb2 import JournalBatch, Movement
+from matchengine.venue.client.columns import MOVEMENT_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import ReportRow, full_rows
 
 #: Packed bytes.  As objects, they take about ten times as much.
@@ -51,6 +52,7 @@ class UpdateRow(msgspec.Struct, gc=False):
 
 _PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", CellType.ID, attrgetter("index"))}
 ALL_REPORT_COLUMNS: Final = {**_PLACE, **REPORT_COLUMNS}
+ALL_MOVEMENT_COLUMNS: Final = {**_PLACE, **MOVEMENT_COLUMNS}
 ALL_TRADE_COLUMNS: Final = {**_PLACE, "symbol": REPORT_COLUMNS["symbol"], **TRADE_COLUMNS}
 ALL_BOOK_COLUMNS: Final = {
     **_PLACE,
@@ -64,7 +66,14 @@ ALL_BOOK_COLUMNS: Final = {
 def report_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
     """The reports of all accounts, with rejections."""
     for batches in _slices(entries, "reports"):
-        yield full_rows(b"".join([batch.reports for batch in batches]), entries.instruments.values())
+        yield full_rows(b"".join([batch.reports for batch in batches]), entries.instruments.values(), entries.assets)
+
+
+def movement_slices(entries: LogEntries) -> Iterator[list[Movement]]:
+    """The changes of all balances."""
+    for batches in _slices(entries, "reports"):
+        if rows := movements_in(b"".join([batch.reports for batch in batches])):
+            yield wire_movements(rows, entries.instruments.values(), entries.assets)
 
 
 def trade_slices(entries: LogEntries) -> Iterator[list[UpdateRow]]:

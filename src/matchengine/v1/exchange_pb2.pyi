@@ -77,6 +77,7 @@ class ChangeKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CHANGE_KIND_FEE: _ClassVar[ChangeKind]
     CHANGE_KIND_BUST: _ClassVar[ChangeKind]
     CHANGE_KIND_COVER: _ClassVar[ChangeKind]
+    CHANGE_KIND_TRADE: _ClassVar[ChangeKind]
 
 class Liquidity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -152,6 +153,7 @@ CHANGE_KIND_WITHDRAWAL_VOIDED: ChangeKind
 CHANGE_KIND_FEE: ChangeKind
 CHANGE_KIND_BUST: ChangeKind
 CHANGE_KIND_COVER: ChangeKind
+CHANGE_KIND_TRADE: ChangeKind
 LIQUIDITY_UNSPECIFIED: Liquidity
 LIQUIDITY_MAKER: Liquidity
 LIQUIDITY_TAKER: Liquidity

@@ -18,7 +18,7 @@ class Paging(_message.Message):
     def __init__(self, limit: _Optional[int] = ..., after: _Optional[bytes] = ..., newest: _Optional[bool] = ...) -> None: ...
 
 class ReportQuery(_message.Message):
-    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging")
+    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class ReportQuery(_message.Message):
     FIRST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
     EXECUTIONS_FIELD_NUMBER: _ClassVar[int]
     PAGING_FIELD_NUMBER: _ClassVar[int]
+    CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     all_accounts: bool
@@ -43,7 +44,8 @@ class ReportQuery(_message.Message):
     first_trade_id: int
     executions: bool
     paging: Paging
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+    cl_ord_id: int
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ...) -> None: ...
 
 class ReportPage(_message.Message):
     __slots__ = ("reports", "next", "more", "complete_since", "index")
@@ -58,6 +60,72 @@ class ReportPage(_message.Message):
     complete_since: int
     index: int
     def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+
+class MovementQuery(_message.Message):
+    __slots__ = ("account", "trader", "all_accounts", "asset", "from_time", "to_time", "paging")
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    TRADER_FIELD_NUMBER: _ClassVar[int]
+    ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_FIELD_NUMBER: _ClassVar[int]
+    PAGING_FIELD_NUMBER: _ClassVar[int]
+    account: int
+    trader: str
+    all_accounts: bool
+    asset: str
+    from_time: int
+    to_time: int
+    paging: Paging
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., asset: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+
+class Movement(_message.Message):
+    __slots__ = ("account", "asset", "kind", "amount", "balance", "reserved", "sequence", "index", "exchange_time", "symbol", "order_id", "trade_id", "other_account", "source", "number")
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    AMOUNT_FIELD_NUMBER: _ClassVar[int]
+    BALANCE_FIELD_NUMBER: _ClassVar[int]
+    RESERVED_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    TRADE_ID_FIELD_NUMBER: _ClassVar[int]
+    OTHER_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    account: int
+    asset: str
+    kind: _exchange_pb2.ChangeKind
+    amount: str
+    balance: str
+    reserved: str
+    sequence: int
+    index: int
+    exchange_time: int
+    symbol: str
+    order_id: int
+    trade_id: int
+    other_account: int
+    source: str
+    number: int
+    def __init__(self, account: _Optional[int] = ..., asset: _Optional[str] = ..., kind: _Optional[_Union[_exchange_pb2.ChangeKind, str]] = ..., amount: _Optional[str] = ..., balance: _Optional[str] = ..., reserved: _Optional[str] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., symbol: _Optional[str] = ..., order_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., other_account: _Optional[int] = ..., source: _Optional[str] = ..., number: _Optional[int] = ...) -> None: ...
+
+class MovementPage(_message.Message):
+    __slots__ = ("movements", "next", "more", "complete_since", "index")
+    MOVEMENTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    movements: _containers.RepeatedCompositeFieldContainer[Movement]
+    next: bytes
+    more: bool
+    complete_since: int
+    index: int
+    def __init__(self, movements: _Optional[_Iterable[_Union[Movement, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
 
 class TradeQuery(_message.Message):
     __slots__ = ("symbol", "from_time", "to_time", "first_trade_id", "paging")
@@ -184,16 +252,18 @@ class JournalBatch(_message.Message):
     def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., command: _Optional[bytes] = ..., level: _Optional[int] = ..., appended_at: _Optional[int] = ..., client: _Optional[str] = ..., reports: _Optional[bytes] = ..., updates: _Optional[bytes] = ..., more: _Optional[bool] = ..., marks: _Optional[bytes] = ...) -> None: ...
 
 class BatchesResponse(_message.Message):
-    __slots__ = ("batches", "index", "instruments", "complete_since")
+    __slots__ = ("batches", "index", "instruments", "complete_since", "assets")
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
     batches: _containers.RepeatedCompositeFieldContainer[JournalBatch]
     index: int
     instruments: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Instrument]
     complete_since: int
-    def __init__(self, batches: _Optional[_Iterable[_Union[JournalBatch, _Mapping]]] = ..., index: _Optional[int] = ..., instruments: _Optional[_Iterable[_Union[_exchange_pb2.Instrument, _Mapping]]] = ..., complete_since: _Optional[int] = ...) -> None: ...
+    assets: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Asset]
+    def __init__(self, batches: _Optional[_Iterable[_Union[JournalBatch, _Mapping]]] = ..., index: _Optional[int] = ..., instruments: _Optional[_Iterable[_Union[_exchange_pb2.Instrument, _Mapping]]] = ..., complete_since: _Optional[int] = ..., assets: _Optional[_Iterable[_Union[_exchange_pb2.Asset, _Mapping]]] = ...) -> None: ...
 
 class JournalStatusRequest(_message.Message):
     __slots__ = ()

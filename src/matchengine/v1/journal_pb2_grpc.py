@@ -49,6 +49,11 @@ class JournalStub:
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.ReportQuery.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_journal__pb2.ReportPage.FromString,
                 _registered_method=True)
+        self.Movements = channel.unary_unary(
+                '/matchengine.v1.Journal/Movements',
+                request_serializer=matchengine_dot_v1_dot_journal__pb2.MovementQuery.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_journal__pb2.MovementPage.FromString,
+                _registered_method=True)
         self.Trades = channel.unary_unary(
                 '/matchengine.v1.Journal/Trades',
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.TradeQuery.SerializeToString,
@@ -90,7 +95,7 @@ class JournalServicer:
     """
 
     def Reports(self, request, context):
-        """Reports about the orders of an account.
+        """The reports of an account: about its orders, its busted trades, and other movements of its money.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -98,6 +103,13 @@ class JournalServicer:
 
     def Orders(self, request, context):
         """The last report about each order of an account, which has all that is known of it, in order of their ids.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Movements(self, request, context):
+        """Every change of the balances of an account.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -156,6 +168,11 @@ def add_JournalServicer_to_server(servicer, server):
                     servicer.Orders,
                     request_deserializer=matchengine_dot_v1_dot_journal__pb2.ReportQuery.FromString,
                     response_serializer=matchengine_dot_v1_dot_journal__pb2.ReportPage.SerializeToString,
+            ),
+            'Movements': grpc.unary_unary_rpc_method_handler(
+                    servicer.Movements,
+                    request_deserializer=matchengine_dot_v1_dot_journal__pb2.MovementQuery.FromString,
+                    response_serializer=matchengine_dot_v1_dot_journal__pb2.MovementPage.SerializeToString,
             ),
             'Trades': grpc.unary_unary_rpc_method_handler(
                     servicer.Trades,
@@ -247,6 +264,33 @@ class Journal:
             '/matchengine.v1.Journal/Orders',
             matchengine_dot_v1_dot_journal__pb2.ReportQuery.SerializeToString,
             matchengine_dot_v1_dot_journal__pb2.ReportPage.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Movements(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Journal/Movements',
+            matchengine_dot_v1_dot_journal__pb2.MovementQuery.SerializeToString,
+            matchengine_dot_v1_dot_journal__pb2.MovementPage.FromString,
             options,
             channel_credentials,
             insecure,

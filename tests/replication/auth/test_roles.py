@@ -42,12 +42,13 @@ VIEWER = {
 TRADER = {
     "matchengine.v1.MarketData": {"Order", "OpenOrders", "Account", "Balances"},
     "matchengine.v1.Feeds": {"Reports", "ManyReports", "Executions"},
-    "matchengine.v1.Journal": {"Reports", "Orders"},
+    "matchengine.v1.Journal": {"Reports", "Orders", "Movements"},
     "matchengine.v1.OrderEntry": {"Submit", "Stream"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
 FUNDER = {
     "matchengine.v1.MarketData": {"Balances", "AllBalances", "FundingStatus"},
+    "matchengine.v1.Journal": {"Movements"},
     "matchengine.v1.OrderEntry": {"Fund", "Bust"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }

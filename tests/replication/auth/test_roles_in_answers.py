@@ -47,6 +47,7 @@ READS = {
     "Feeds.Executions": [{"account": TOMS, "all": True}],
     "Journal.Reports": [*OWN_QUERIES, {"account": TOMS, "first_trade_id": 1}],
     "Journal.Orders": OWN_QUERIES,
+    "Journal.Movements": [{"account": TOMS}],
     "Journal.Trades": [{"symbol": "ACME"}],
     "Journal.Candles": [{"symbol": "ACME", "interval": 10**9}],
     "Journal.Status": [{}],
@@ -124,6 +125,11 @@ def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates, tmp_p
                     with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
                         await ask(market, name, method, fields)
                 assert str(EVES) in secrets_in(await ask(market, "ada", method, {"all_accounts": True}))
+            for name, fields in refused:
+                with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+                    await ask(market, name, "Journal.Movements", fields)
+            for fields in ({"account": EVES}, {"all_accounts": True}):
+                assert (await ask(market, "fay", "Journal.Movements", fields))[0].index
 
     asyncio.run(main())
 

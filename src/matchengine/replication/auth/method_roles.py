@@ -30,6 +30,11 @@ def _to_query(request: Any) -> AccessRole:
     return _ADMIN if getattr(request, "all_accounts", False) else _TRADER
 
 
+def _to_reconcile(request: Any) -> Roles:
+    """Funders read the money of all accounts."""
+    return _FUNDER if getattr(request, "all_accounts", False) else _EITHER
+
+
 _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.MarketData": {
         _VIEWER: "Depth Quote Instruments InstrumentStatus Totals Assets",
@@ -46,6 +51,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.Journal": {
         _VIEWER: "Trades Candles Status",
         _to_query: "Reports Orders",
+        _to_reconcile: "Movements",
         _ADMIN: "Batches Checkpoints Checkpoint",
     },
     "matchengine.v1.OrderEntry": {

@@ -1,4 +1,4 @@
-"""Reports, trades and candles as columns, which are the same in frames and on the command line."""
+"""Reports, trades, candles and movements as columns, which are the same in frames and on the command line."""
 
 from __future__ import annotations
 
@@ -89,7 +89,10 @@ REPORT_COLUMNS: Final = _by_name(
     *_columns(CellType.FLAG, "floating post_only"),
     _words("self_trade", pb.SelfTrade),
     Column("partner", CellType.ID),
+    Column("fee_asset", CellType.TEXT),
 )
+#: Of the fills and the trades in a page of the journal.  A feed has told of a trade before it is busted.
+BUSTED: Final = Column("busted", CellType.FLAG)
 TRADE_COLUMNS: Final = _by_name(
     _TIME,
     Column("trade_id", CellType.ID),
@@ -102,4 +105,22 @@ CANDLE_COLUMNS: Final = _by_name(
     Column("trades", CellType.COUNT),
     *_columns(CellType.DECIMAL, "notional taker_buy_volume taker_buy_notional"),
     *_columns(CellType.ID, "first_trade_id last_trade_id"),
+)
+MOVEMENT_COLUMNS: Final = _by_name(
+    _TIME,
+    Column("sequence", CellType.ID),
+    Column("account", CellType.ACCOUNT),
+    Column("asset", CellType.TEXT),
+    _words("kind", pb.ChangeKind),
+    *_columns(CellType.DECIMAL, "amount balance reserved"),
+    Column("symbol", CellType.TEXT),
+    *_columns(CellType.ID, "order_id trade_id"),
+    Column("other_account", CellType.ACCOUNT, lambda row: row.other_account if row.HasField("other_account") else None),
+    Column("source", CellType.TEXT),
+    Column("number", CellType.ID),
+)
+STATEMENT_COLUMNS: Final = _by_name(
+    Column("account", CellType.ACCOUNT),
+    Column("asset", CellType.TEXT),
+    *_columns(CellType.DECIMAL, "opening deposits withdrawals transfers trades fees busts covers closing"),
 )

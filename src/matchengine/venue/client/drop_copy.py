@@ -8,18 +8,19 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
 from matchengine.exchange.instruments import Instrument
-from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch
+from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch, Movement
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.typed_records import ReportRow, full_rows
+from matchengine.venue.typed_movements import movements_in, wire_movements
+from matchengine.venue.typed_records import Assets, NamedAsset, ReportRow, full_rows
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,8 @@ class LogEntries:
     instruments: Mapping[int, Instrument]
     #: Above 0 if no node keeps these entries: the time from which on the journal is complete.
     complete_since: int = 0
+    #: As ``instruments``.
+    assets: Assets = field(default_factory=dict)
 
     @cached_property
     def packed(self) -> bytes:
@@ -47,12 +50,17 @@ class LogEntries:
 
     def rows(self) -> list[ReportRow]:
         """The reports of all accounts, in order.  Rejections have the ``sequence`` 0."""
-        return full_rows(self.packed, self.instruments.values())
+        return full_rows(self.packed, self.instruments.values(), self.assets)
+
+    def movements(self) -> list[Movement]:
+        """The changes of all balances, in order."""
+        return wire_movements(movements_in(self.packed), self.instruments.values(), self.assets)
 
 
 async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool) -> AsyncGenerator[LogEntries]:
     """See :meth:`matchengine.ExchangeReader.drop_copy`."""
     instruments: dict[int, Instrument] = {}
+    assets: dict[int, NamedAsset] = {}
     #: Batches of entries that are not whole yet.
     pending: list[JournalBatch] = []
 
@@ -71,6 +79,7 @@ async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool
             if response.complete_since and not has_gaps:
                 raise no_longer_kept(f"log entries after index {after}", response.complete_since)
             instruments.update((each.instrument, instrument_of(each)) for each in response.instruments)
+            assets.update((each.asset, each) for each in response.assets)
             pending.extend(response.batches)
             if response.batches and response.index <= after:
                 continue
@@ -78,6 +87,6 @@ async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool
             request.after = max(after, response.index)
             whole = bisect_right(pending, request.after, key=lambda batch: batch.index)
             batches, pending[:] = pending[:whole], pending[whole:]
-            yield LogEntries(after, request.after, batches, instruments, response.complete_since)
+            yield LogEntries(after, request.after, batches, instruments, response.complete_since, assets)
             if has_ended():
                 return

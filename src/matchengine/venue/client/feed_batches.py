@@ -15,6 +15,8 @@ from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import Movement
+from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import (
     AnyReport,
     ReportRow,
@@ -67,6 +69,8 @@ class ReportBatch:
         self.complete_since = response.complete_since
         self.positions: Sequence[pb.Position] = response.positions
         self._response = response
+        #: It stays when ``reports`` takes it out of the response.
+        self._packed = response.packed
 
     @property
     def count(self) -> int:
@@ -88,6 +92,12 @@ class ReportBatch:
         """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
         typed = self._response.reports
         return [*typed, *self._unpack()] if self._response.HasField("packed") else typed
+
+    def movements(self) -> list[Movement]:
+        """The changes of the account's balances."""
+        packed = self._packed
+        assets = {each.asset: each for each in packed.assets}
+        return wire_movements(movements_in(packed.full), map(instrument_of, packed.instruments), assets)
 
     def _unpack(self) -> list[ReportRow]:
         packed = self._response.packed

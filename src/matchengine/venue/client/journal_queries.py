@@ -13,13 +13,14 @@ from typing import Any, Final, TypeVar
 import grpc
 
 from matchengine.errors import GapError, RefusedError
+from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, Time, duration_ns, time_ns
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 
-AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.TradePage, pb.CandlePage)
+AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
 T = TypeVar("T")
 
 MAX_PAGE_ROWS: Final = 10_000
@@ -75,6 +76,26 @@ class JournalQueries:
         """A page of the last reports of orders."""
         query = _report_query(account, trader, **arguments)
         page: pb.ReportPage = await self._page("Orders", query, "reports", _describe("orders", query))
+        return page
+
+    async def movements(
+        self, account: int, trader: str, asset: str, *, all_accounts: bool, **arguments: Any
+    ) -> pb.MovementPage:
+        """A page of movements."""
+        query = pb.MovementQuery(
+            account=0 if all_accounts else account,
+            trader=trader,
+            all_accounts=all_accounts,
+            asset=asset,
+            **_range(**arguments),
+        )
+        what = f"movements of {_owner(query)}"
+        try:
+            page: pb.MovementPage = await self._page("Movements", query, "movements", what)
+        except NoJournalError:
+            raise RefusedError(
+                f"{what}: no node that answers knows balances; upgrade the nodes to this version"
+            ) from None
         return page
 
     async def trades(self, symbol: str, first_trade_id: int, **arguments: Any) -> pb.TradePage:
@@ -178,6 +199,8 @@ def _report_query(
         symbol=symbol,
         order_id=order_id,
         client_id=str(cl_ord_id or ""),
+        # In decimal digits, the number of a text would be another text.
+        cl_ord_id=cl_ord_id if isinstance(cl_ord_id, int) and FIRST_TEXT <= cl_ord_id < 2**64 else 0,
         first_order_id=first_order_id,
         first_trade_id=first_trade_id,
         executions=executions,
@@ -185,8 +208,12 @@ def _report_query(
     )
 
 
+def _owner(query: pb.ReportQuery | pb.MovementQuery) -> str:
+    return "all accounts" if query.all_accounts else f"account {query.account}"
+
+
 def _describe(rows: str, query: pb.ReportQuery) -> str:
-    owner = "all accounts" if query.all_accounts else f"account {query.account}"
+    owner = _owner(query)
     if order := query.order_id or query.client_id:
         return f"order {order} of {owner}" if rows == "orders" else f"{rows} of order {order} of {owner}"
     return f"{rows} of {owner}"

@@ -36,10 +36,11 @@ from matchengine.venue.client.feeds import (
     trade_batches,
     trades,
 )
-from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NEVER, AnyPage, JournalQueries, no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
+from matchengine.venue.client.statements import StatementLine, statement
 
 P = ParamSpec("P")
 
@@ -268,6 +269,31 @@ class ExchangeReader:
         """The last report about each order, open or not, by id; times are those of entry.  As :meth:`past_reports`."""
         return await self._journal.orders(self.account, self.trader, **query)
 
+    async def past_movements(
+        self, *, asset: str = "", all_accounts: bool = False, **page: Unpack[PageArguments]
+    ) -> journal_pb2.MovementPage:
+        """A page of the changes of the account's balances, in all assets or in one.  As :meth:`past_reports`.
+
+        With certificates, ``all_accounts`` is for funders and administrators.
+        """
+        return await self._journal.movements(self.account, self.trader, asset, all_accounts=all_accounts, **page)
+
+    async def statement(
+        self, *, since: Time | None = None, until: Time | None = None, asset: str = ""
+    ) -> list[StatementLine]:
+        """The account's opening balance, the sums of its movements by kind, and its closing balance, for each asset.
+
+        The period is from ``since`` on, by default the beginning, and before ``until``.  An asset with neither a
+        balance nor a movement in it has no line.  GapError if a part of the period is no longer kept.
+        """
+
+        async def first_later(symbol: str) -> Sequence[journal_pb2.Movement]:
+            return () if until is None else (await self.past_movements(asset=symbol, since=until, limit=1)).movements
+
+        assets = [each for each in await self.assets() if asset in ("", each.symbol)]
+        period = self.pages(self.past_movements, asset=asset, since=since or 0, until=until, limit=MAX_PAGE_ROWS)
+        return await statement(self.account, assets, (await self.balances()).balances, period, first_later)
+
     async def past_trades(
         self, symbol: str, *, first_trade_id: int = 0, **page: Unpack[PageArguments]
     ) -> journal_pb2.TradePage:
@@ -353,6 +379,29 @@ class ExchangeReader:
     def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
         """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
         return reports(self._nodes, self.account, after, self.trader)
+
+    async def movements(
+        self, *, asset: str = "", after: int | None = None, all_accounts: bool = False
+    ) -> AsyncGenerator[journal_pb2.Movement]:
+        """Each change of the account's balances, in all assets or in one; otherwise as :meth:`reports`.
+
+        Those of one report have its sequence.  With ``all_accounts`` they come from :meth:`drop_copy`, and ``after`` is
+        a log index.
+        """
+        # It refuses an unknown asset, and nodes that have none.
+        now = (await self.past_movements(asset=asset, since=NEVER, all_accounts=all_accounts)).index
+        stream: AsyncGenerator[LogEntries | ReportBatch]
+        if all_accounts:
+            stream = self.drop_copy(after=now if after is None else after)
+        else:
+            stream = report_batches(self._nodes, self.account, after, self.trader)
+        async with aclosing(stream) as batches:
+            async for batch in batches:
+                if batch.complete_since:
+                    raise no_longer_kept(f"movements of account {self.account}", batch.complete_since)
+                for row in batch.movements():
+                    if asset in ("", row.asset):
+                        yield row
 
     def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
         """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.

@@ -22,6 +22,8 @@ from msgspec.structs import replace
 from matchengine.errors import InputError
 from matchengine.exchange.full_reports import INDEX_AT, Liquidity, unpack_full_report
 from matchengine.exchange.layout import MAX_INSTRUMENTS, TRADE
+from matchengine.exchange.movements import Movement
+from matchengine.exchange.movements import movements as movements_of
 from matchengine.exchange.types import MAX_INT64, ExecType, OrdStatus
 from matchengine.venue.journal.cursors import sequence_at
 from matchengine.venue.journal.loops import loops
@@ -331,6 +333,25 @@ def _index(report: bytes) -> int:
 
 def _order_id(report: bytes) -> int:
     return unpack_full_report(report).order_id
+
+
+# --- movements -----------------------------------------------------------------------------
+
+
+def movements(
+    view: JournalView, query: ReportQuery, paging: Paging, until: int, asset: int = ANY
+) -> Search[Page[Movement]]:
+    """Those of an asset, or of all, in the order of the log."""
+
+    def read(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, Movement]], int]]:
+        for found, size in _read_reports(part, match, is_reversed):
+            rows = (row for _, report in found for row in movements_of(unpack_full_report(report)))
+            yield [(row.index, row) for row in rows if asset in (ANY, row.asset)], size
+
+    match = replace(_report_match(query, until), asset=asset)
+    page, gaps = yield from _page(view, _report_parts(view, match), match, paging, read)
+    # No money has moved at machine level 0.
+    return _with_gaps(view, page, [gap for gap in gaps if gap in view.gaps], query)
 
 
 # --- trades and candles --------------------------------------------------------------------

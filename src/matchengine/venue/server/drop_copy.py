@@ -9,6 +9,7 @@ from matchengine.exchange.full_reports import SIZE_AT
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.util.answers import CHUNK_BYTES, pieces
 from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.exchange_pb2 import Asset
 from matchengine.venue.journal.cursors import Batches, batches_after
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.subscribers import LOG, Subscribers
@@ -24,7 +25,7 @@ async def send_batches(
 ) -> None:
     """Send the entries behind ``request.after``, until the request's end or a gap."""
     node, engine, share = subscribers.node, subscribers.engine, subscribers.share
-    after, named, has_begun = request.after, 0, False
+    after, named, named_assets, has_begun = request.after, 0, 0, False
     end = request.until if request.HasField("until") else None
     while end is None or after < end:
         # The first response comes at once, so that the client knows that this node serves it.
@@ -33,7 +34,12 @@ async def send_batches(
         until = node.applied if end is None else min(node.applied, end)
         found = await subscribers.read(share, batches_after, after, until, subscribers.read_bytes)
         instruments = [wire_instrument(engine, each) for each in engine.instruments[named:]]
-        responses = batch_responses(found, request, pb.BatchesResponse(index=after, instruments=instruments))
+        assets = [
+            Asset(asset=one.number, symbol=one.symbol, decimals=one.decimals) for one in engine.assets[named_assets:]
+        ]
+        responses = batch_responses(
+            found, request, pb.BatchesResponse(index=after, instruments=instruments, assets=assets)
+        )
         while True:
             with share.working():
                 response = next(responses, None)
@@ -42,7 +48,8 @@ async def send_batches(
             await subscribers.send(share, send, response)
         if found.complete_since:
             return
-        after, named, has_begun = found.until, named + len(instruments), True
+        after, has_begun = found.until, True
+        named, named_assets = named + len(instruments), named_assets + len(assets)
 
 
 def batch_responses(

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from matchengine.errors import ForbiddenError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -16,8 +17,10 @@ from matchengine.venue.server.drop_copy import send_batches
 from matchengine.venue.server.journal_upkeep import JournalUpkeep
 
 if TYPE_CHECKING:
-    from matchengine.venue.server.journal_pages import JournalPages, ReportReader
+    from matchengine.venue.server.journal_pages import JournalPages
     from matchengine.venue.server.subscribers import Subscribers
+
+P = TypeVar("P", pb.ReportPage, pb.MovementPage)
 
 SERVICE: Final = "matchengine.v1.Journal"
 
@@ -33,25 +36,30 @@ class JournalService(JournalUpkeep):
     @unary
     async def Reports(self, request: pb.ReportQuery) -> pb.ReportPage:
         """Reports about orders."""
-        return await self._reports(request, queries.reports)
+        return await self._of_accounts(request, partial(self._pages.reports, request, queries.reports))
 
     @unary
     async def Orders(self, request: pb.ReportQuery) -> pb.ReportPage:
         """The last report about each order."""
-        return await self._reports(request, queries.orders)
+        return await self._of_accounts(request, partial(self._pages.reports, request, queries.orders))
 
-    async def _reports(self, request: pb.ReportQuery, reader: ReportReader) -> pb.ReportPage:
+    @unary
+    async def Movements(self, request: pb.MovementQuery) -> pb.MovementPage:
+        """Changes of balances."""
+        return await self._of_accounts(request, partial(self._pages.movements, request))
+
+    async def _of_accounts(self, request: pb.ReportQuery | pb.MovementQuery, read: Callable[[], Awaitable[P]]) -> P:
         if request.all_accounts and request.account:
             raise InvalidArgumentError(f"account: {request.account}, with all_accounts; give only one of the two")
         index = await self._read_index()
         self._require_grant(request)
-        page = await self._pages.reports(request, reader)
+        page = await read()
         # The log has gone on meanwhile, perhaps with a revocation.
         self._require_grant(request)
         page.index = index
         return page
 
-    def _require_grant(self, request: pb.ReportQuery) -> None:
+    def _require_grant(self, request: pb.ReportQuery | pb.MovementQuery) -> None:
         if not request.all_accounts:
             require_account(self._node, request.account, request.trader)
         elif request.trader:

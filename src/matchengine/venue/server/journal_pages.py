@@ -13,16 +13,19 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias,
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.exchange.decimals import format_units
-from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.exchange.money_codec import MAX_NAME_BYTES
+from matchengine.exchange.types import ExecType
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal import queries
-from matchengine.venue.journal.records import Search
+from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import WorkShare
-from matchengine.venue.typed_records import add_reports, add_trades, full_rows, trade_rows
+from matchengine.venue.typed_movements import wire_movements
+from matchengine.venue.typed_records import Assets, add_reports, add_trades, full_rows, trade_rows
 
 if TYPE_CHECKING:
     from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
@@ -91,9 +94,16 @@ class JournalPages:
             raise InvalidArgumentError(str(error)) from None
 
     async def add_reports(self, reports: RepeatedCompositeFieldContainer[Report], rows: Sequence[bytes]) -> None:
-        """Add full reports to a message."""
-        instruments = self._engine.instruments
-        await self._translate(rows, lambda some: add_reports(reports, full_rows(b"".join(some), instruments)))
+        """Add full reports to a message, and mark the fills that have been busted."""
+        engine, assets = self._engine, self._assets()
+
+        def add(some: Sequence[bytes]) -> None:
+            add_reports(reports, full_rows(b"".join(some), engine.instruments, assets))
+            for place, row in enumerate(some, -len(some)):
+                if row[0] == ExecType.TRADE and engine.is_busted(reports[place].trade_id):
+                    reports[place].busted = True
+
+        await self._translate(rows, add)
 
     async def _translate(self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
         """Call ``add`` with some rows at a time, and let the node do other work in between."""
@@ -115,7 +125,7 @@ class JournalPages:
             from_time=request.from_time,
             to_time=request.to_time,
             order_id=request.order_id,
-            cl_ord_id=_cl_ord_id(request.client_id),
+            cl_ord_id=request.cl_ord_id or _cl_ord_id(request.client_id),
             first_order_id=request.first_order_id,
             first_trade_id=request.first_trade_id,
             executions=request.executions,
@@ -129,6 +139,27 @@ class JournalPages:
         await self.add_reports(page.reports, found.rows)
         return page
 
+    async def movements(self, request: pb.MovementQuery) -> pb.MovementPage:
+        """A page of movements."""
+        _check_times(request)
+        engine, assets, number = self._engine, self._assets(), ANY
+        if request.asset:
+            if (asset := engine.find_asset(request.asset)) is None:
+                raise NotFoundError(f"asset: {request.asset[: MAX_NAME_BYTES + 1]!r} does not exist")
+            number = asset.number
+        query = queries.ReportQuery(
+            account=None if request.all_accounts else request.account,
+            sequence=None if request.all_accounts else engine.account_sequence(request.account),
+            from_time=request.from_time,
+            to_time=request.to_time,
+        )
+        found = await self._search(queries.movements, query, self._paging(request.paging), self._exchange.index, number)
+        page = pb.MovementPage(**self._ends(found))
+        await self._translate(
+            found.rows, lambda some: page.movements.extend(wire_movements(some, engine.instruments, assets))
+        )
+        return page
+
     # --- trades and candles ----------------------------------------------------------------
 
     async def trades(self, request: pb.TradeQuery) -> pb.TradePage:
@@ -140,6 +171,8 @@ class JournalPages:
         def add(rows: Sequence[tuple[int, bytes]]) -> None:
             for number, trades in groupby(rows, lambda row: row[0]):
                 add_trades(page, trade_rows(b"".join([trade for _, trade in trades]), instruments[number]))
+            for trade in page.trades[-len(rows) :]:
+                trade.busted = self._engine.is_busted(trade.trade_id)
 
         await self._translate(found.rows, add)
         return page
@@ -184,6 +217,9 @@ class JournalPages:
         find_definition(self._engine, symbol)
         return {each.number: each for each in self._engine.instruments if each.symbol == symbol}
 
+    def _assets(self) -> Assets:
+        return {each.number: each for each in self._engine.assets}
+
     def _paging(self, paging: pb.Paging) -> queries.Paging:
         cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]
         if paging.after and not (len(paging.after) == _TOKEN_BYTES and cluster.isalnum()):
@@ -212,7 +248,7 @@ def _take_turn(search: Iterator[R | None]) -> R | None:
     return next(found for found in search if found is not None or time.thread_time() >= end)
 
 
-def _check_times(request: pb.ReportQuery | pb.TradeQuery | pb.CandleQuery) -> None:
+def _check_times(request: pb.ReportQuery | pb.MovementQuery | pb.TradeQuery | pb.CandleQuery) -> None:
     for field, value in (("from_time", request.from_time), ("to_time", request.to_time)):
         if value < 0:
             raise InvalidArgumentError(f"{field}: {value} is below 0; times are nanoseconds since the epoch")

@@ -1,0 +1,106 @@
+"""``matchengine movements`` and ``statement``."""
+
+from __future__ import annotations
+
+import sys
+from typing import Annotated, Final, TypeAlias
+
+from cyclopts import Parameter
+
+from matchengine.cli.exits import Exit
+from matchengine.cli.loop import run
+from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls
+from matchengine.cli.past import (
+    AllAccounts,
+    ClusterId,
+    Csv,
+    From,
+    Last,
+    To,
+    identity,
+    paging,
+    print_pages,
+    row_printer,
+)
+from matchengine.util.printable import json_line
+from matchengine.venue.client.columns import MOVEMENT_COLUMNS, STATEMENT_COLUMNS
+from matchengine.venue.client.exchange import ExchangeReader
+
+Asset: TypeAlias = Annotated[str, Parameter(help="Only this asset.", show_default=False)]
+
+_MOVEMENTS: Final = [*MOVEMENT_COLUMNS.values()]
+_STATEMENT: Final = [*STATEMENT_COLUMNS.values()]
+
+
+def movements(
+    *,
+    asset: Asset = "",
+    from_: From = None,
+    to: To = None,
+    last: Last = None,
+    follow: Flag = False,
+    account: Account = 1,
+    all_accounts: AllAccounts = False,
+    cluster: ClusterId = "",
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+    csv: Csv = False,
+) -> int:
+    """Print every change of an account's balances, the oldest first.
+
+    Example: `matchengine movements --account 7 --asset USD --from today`
+
+    The balance is free and locked together. Exit code 1 if some movements are no longer kept.
+
+    Parameters
+    ----------
+    follow
+        Print those from now on, until Ctrl-C.
+
+    """
+    if follow and any((from_, to, last)):
+        raise ValueError("--follow begins now; it goes without --from, --to and --last")
+    bounds, print_rows = paging(from_, to, last), row_printer(_MOVEMENTS, _MOVEMENTS, json=json, csv=csv)
+
+    async def read() -> Exit:
+        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
+            if not follow:
+                pages = reader.pages(reader.past_movements, asset=asset, all_accounts=all_accounts, **bounds)
+                return await print_pages(pages, lambda page: print_rows(list(page.movements)), "older movements")
+            async for row in reader.movements(asset=asset, all_accounts=all_accounts):
+                print_rows([row])
+                sys.stdout.flush()
+            return Exit.OK
+
+    return run(read())
+
+
+def statement(
+    *,
+    asset: Asset = "",
+    from_: From = None,
+    to: To = None,
+    account: Account = 1,
+    cluster: ClusterId = "",
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+    csv: Csv = False,
+) -> int:
+    """Print an account's opening balance, the sums of its movements and its closing balance, for each asset.
+
+    Example: `matchengine statement --account 7 --from 2026-12-01 --to 2027-01-01`
+
+    Without `--from`, the period begins with the exchange. Exit code 1 if a part of it is no longer kept.
+
+    """
+    paging(from_, to, None)
+    print_rows = row_printer(_STATEMENT, _STATEMENT, json=json, csv=csv, as_json=json_line)
+
+    async def read() -> None:
+        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
+            print_rows(await reader.statement(since=from_, until=to, asset=asset))
+
+    run(read())
+    return Exit.OK
