@@ -53,6 +53,11 @@ def parse_amount(instrument: Instrument, text: str) -> tuple[int, Reason]:
     return _parse(text, decimals, instrument.tick_size * instrument.lot_size, _QUANTITY)
 
 
+def parse_units(text: str, decimals: int, most: int) -> tuple[int, Reason]:
+    """Up to ``most`` units of 10^-decimals, with the reasons of a quantity."""
+    return _parse(text, decimals, 1, _QUANTITY, most)
+
+
 def format_price(instrument: Instrument, ticks: int) -> str:
     """A price with all decimals of the instrument."""
     return format_units(ticks * instrument.tick_size, instrument.price_decimals)
@@ -117,14 +122,16 @@ def format_units(units: int, decimals: int) -> str:
     return f"{sign}{digits[:-decimals]}.{digits[-decimals:]}"
 
 
-def _parse(text: str, decimals: int, step: int, reasons: tuple[Reason, ...]) -> tuple[int, Reason]:
+def _parse(
+    text: str, decimals: int, step: int, reasons: tuple[Reason, ...], most: int = MAX_INT64
+) -> tuple[int, Reason]:
     # Only texts of bounded length are remembered.
-    return _parse_short(text, decimals, step, reasons) if len(text) <= MAX_TEXT else (0, reasons[0])
+    return _parse_short(text, decimals, step, reasons, most) if len(text) <= MAX_TEXT else (0, reasons[0])
 
 
 # Orders of one time have few prices and quantities.
 @lru_cache(maxsize=_REMEMBERED)
-def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...]) -> tuple[int, Reason]:
+def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...], most: int) -> tuple[int, Reason]:
     malformed, too_precise, zero, negative, off_step, overflow = reasons
     number = _split(text)
     if number is None:
@@ -142,7 +149,7 @@ def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...
     steps, rest = divmod(units, step)
     if rest:
         return 0, off_step
-    return (0, overflow) if steps > MAX_INT64 else (steps, Reason.NONE)
+    return (0, overflow) if steps > most else (steps, Reason.NONE)
 
 
 def _split(text: str) -> tuple[str, str] | None:

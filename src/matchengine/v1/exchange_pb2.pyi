@@ -173,7 +173,7 @@ FUNDING_KIND_POST_WITHDRAWAL: FundingKind
 FUNDING_KIND_VOID_WITHDRAWAL: FundingKind
 
 class InstrumentRules(_message.Message):
-    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
+    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "maker_rebate", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
     PHASE_FIELD_NUMBER: _ClassVar[int]
     LOW_PRICE_FIELD_NUMBER: _ClassVar[int]
     HIGH_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -190,6 +190,7 @@ class InstrumentRules(_message.Message):
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     MAKER_FEE_FIELD_NUMBER: _ClassVar[int]
     TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    MAKER_REBATE_FIELD_NUMBER: _ClassVar[int]
     PRO_RATA_FIELD_NUMBER: _ClassVar[int]
     MIN_SHARE_FIELD_NUMBER: _ClassVar[int]
     TOP_ORDER_FIELD_NUMBER: _ClassVar[int]
@@ -219,6 +220,7 @@ class InstrumentRules(_message.Message):
     positions: bool
     maker_fee: int
     taker_fee: int
+    maker_rebate: int
     pro_rata: bool
     min_share: str
     top_order: bool
@@ -232,7 +234,7 @@ class InstrumentRules(_message.Message):
     opening_auction_at: int
     closing_auction_at: int
     closed_at: int
-    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
+    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., maker_rebate: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
 
 class NewOrder(_message.Message):
     __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id", "take_profit", "activation_price", "amount")
@@ -1613,7 +1615,7 @@ class FundingStatusRequest(_message.Message):
     def __init__(self, source: _Optional[str] = ...) -> None: ...
 
 class FundingStatusResponse(_message.Message):
-    __slots__ = ("totals", "next_numbers", "withdrawals", "index")
+    __slots__ = ("totals", "next_numbers", "withdrawals", "open_withdrawals", "index")
     class TotalsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1631,9 +1633,11 @@ class FundingStatusResponse(_message.Message):
     TOTALS_FIELD_NUMBER: _ClassVar[int]
     NEXT_NUMBERS_FIELD_NUMBER: _ClassVar[int]
     WITHDRAWALS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_WITHDRAWALS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     totals: _containers.ScalarMap[str, str]
     next_numbers: _containers.ScalarMap[str, int]
     withdrawals: _containers.RepeatedCompositeFieldContainer[Funding]
+    open_withdrawals: int
     index: int
-    def __init__(self, totals: _Optional[_Mapping[str, str]] = ..., next_numbers: _Optional[_Mapping[str, int]] = ..., withdrawals: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+    def __init__(self, totals: _Optional[_Mapping[str, str]] = ..., next_numbers: _Optional[_Mapping[str, int]] = ..., withdrawals: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., open_withdrawals: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...

@@ -20,7 +20,7 @@ from matchengine.exchange.decimals import (
     format_trail,
     format_units,
 )
-from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart, unpack_full_reports
+from matchengine.exchange.full_reports import WAITS, FullReport, unpack_full_reports
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.exchange.types import FLOATING, AttributeFlag, ExecType, Reason, Trail
@@ -252,7 +252,8 @@ def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> 
         row.cum_notional = format_amount(instrument, report.cum_notional)
         row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)
     if report.fee is not None and report.position is not None:
-        row.fee, row.position = format_amount(instrument, report.fee), format_quantity(instrument, report.position)
+        fee = -report.fee if report.exec_type == ExecType.TRADE_CANCEL else report.fee
+        row.fee, row.position = format_amount(instrument, fee), format_quantity(instrument, report.position)
 
 
 def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:
@@ -261,7 +262,8 @@ def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:
     row.balances = balances = [wire_balance(report.account, assets[held.asset], held.free, held.locked)]
     if settled is not None:
         balances.append(wire_balance(report.account, assets[settled.received_asset], settled.free, settled.locked))
-        row.fee, row.fee_asset = fee_of(settled, assets)
+        charged = assets[settled.fee_asset]
+        row.fee, row.fee_asset = format_units(settled.fee, charged.decimals), charged.symbol
     if moved is not None:
         row.change = pb.BalanceChange(
             kind=cast("pb.ChangeKind", moved.kind),
@@ -270,12 +272,6 @@ def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:
             source=moved.source,
             number=moved.number,
         )
-
-
-def fee_of(settlement: SettlementPart, assets: Assets) -> tuple[str, str]:
-    """The fee of a fill, and its asset."""
-    asset = assets[settlement.fee_asset]
-    return format_units(settlement.fee, asset.decimals), asset.symbol
 
 
 def wire_balance(account: int, asset: NamedAsset, free: int, locked: int) -> pb.Balance:

@@ -68,7 +68,7 @@ class RuleArguments(TypedDict, total=False):
     auction_time: int
     #: Whether fills are booked in the accounts' positions, and the fees in millionths of the amount.
     positions: bool
-    #: Below 0 a rebate, in an instrument whose fees are paid in its quote asset.
+    #: Below 0 a rebate, in an instrument whose fees are paid in its quote asset; its status has ``maker_rebate`` then.
     maker_fee: int
     taker_fee: int
     pro_rata: bool

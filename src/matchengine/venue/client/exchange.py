@@ -417,7 +417,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
         RefusedError for a value that is not valid.
         """
-        request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**rules), cancel_orders=cancel_orders)
+        fields: dict[str, Any] = dict(rules)
+        if (rules.get("maker_fee") or 0) < 0:
+            fields["maker_rebate"] = -fields.pop("maker_fee")
+        request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
         response = await self._alone("SetRules", request, f"the rules of {symbol} may still be set")
         if response.reason:
             raise RefusedError(f"rules of {symbol}: {response.reason}")

@@ -10,14 +10,16 @@ from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
+from matchengine.exchange.queries import Asset
 from matchengine.exchange.types import Rule
 from matchengine.venue.feeds.feeds import FeedGap, Lots, earlier_positions, next_reports
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import Step
 from matchengine.venue.server.accounts import require_account
+from matchengine.venue.server.balances import assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.subscribers import UPDATES_PER_SLICE, Feed, FeedKind, Subscribers
-from matchengine.venue.typed_records import add_reports, full_row, full_rows
+from matchengine.venue.typed_records import Assets, add_reports, full_row, full_rows
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -131,27 +133,34 @@ class AccountReports:
 
     def _add(self, response: pb.ReportsResponse, records: bytes, *, is_packed: bool) -> None:
         engine = self._subscribers.engine
-        instruments = _instruments_in(engine, records)
+        instruments, assets = _named_in(engine, records)
         if not is_packed:
-            add_reports(response.reports, full_rows(records, instruments))
+            add_reports(response.reports, full_rows(records, instruments, assets))
             return
         response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
         if self._is_full:
             response.packed.full = records
+            response.packed.assets.extend(map(wire_asset, assets.values()))
         else:
-            _add_parts(response.packed, records, engine)
+            _add_parts(response.packed, records, engine, assets)
 
 
-def _instruments_in(engine: MatchingEngine, records: bytes) -> list[Instrument]:
-    """The instruments that full reports name."""
-    words, numbers, at = memoryview(records).cast("I"), set[int](), 0
+def _named_in(engine: MatchingEngine, records: bytes) -> tuple[list[Instrument], dict[int, Asset]]:
+    """The instruments and the assets that full reports name."""
+    words, numbers, assets, at = memoryview(records).cast("I"), set[int](), dict[int, Asset](), 0
     while at < len(words):
-        numbers.add(words[at + _INSTRUMENT_WORD])
+        if number := words[at + _INSTRUMENT_WORD]:
+            numbers.add(number)
+        elif balance := unpack_full_report(records, 4 * at).balance:
+            assets[balance.asset] = engine.assets[balance.asset - 1]
         at += (words[at + _SIZE_WORD] & 0xFFFF) >> 2
-    return [found for number in sorted(numbers) if (found := engine.instrument(number)) is not None]
+    instruments = [found for number in sorted(numbers) if (found := engine.instrument(number)) is not None]
+    for each in instruments:
+        assets |= assets_of(engine, each.number)
+    return instruments, assets
 
 
-def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine) -> None:
+def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine, assets: Assets) -> None:
     """Add full reports in the form that has the 88 bytes of each, and their texts and positions beside them."""
     parts: dict[tuple[int, int], list[bytes]] = {}
     for place, record in enumerate(loops.split(records)):
@@ -159,7 +168,7 @@ def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine)
         parts.setdefault((report.index, report.exchange_time), []).append(record[:REPORT_BYTES])
         has_text = report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT
         if has_text or report.position is not None:
-            row = full_row(report, engine.instrument(report.instrument))
+            row = full_row(report, engine.instrument(report.instrument), assets)
             if has_text:
                 packed.texts[row.cl_ord_id], packed.texts[row.orig_cl_ord_id] = row.text_id, row.orig_text_id
             if row.position:

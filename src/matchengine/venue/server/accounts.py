@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, pack_setting
-from matchengine.exchange.decimals import format_amount, format_average, format_quantity
+from matchengine.exchange.decimals import format_amount, format_average, format_quantity, format_units
 from matchengine.exchange.grants import MAX_TRADER_BYTES, TRADER, pack_grants
 from matchengine.exchange.layout import KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.grants import Grants
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.queries import Position
+    from matchengine.exchange.queries import Asset, Position
     from matchengine.replication.host.raft_node import RaftNode
 
 _LIMITS: Final = TypedValues(
@@ -76,12 +76,22 @@ def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
     for instrument in engine.instruments:
         position = engine.position(account, instrument.number)
         if position is not None:
-            response.positions.append(_wire_position(instrument, position))
+            response.positions.append(_wire_position(instrument, position, _quote_asset(engine, instrument)))
             response.positions[-1].delisted = engine.is_delisted(instrument.number)
     return response
 
 
-def _wire_position(instrument: Instrument, position: Position) -> pb.Position:
+def _quote_asset(engine: MatchingEngine, instrument: Instrument) -> Asset | None:
+    named = engine.instrument_assets(instrument.number)
+    return named and engine.asset(named.quote)
+
+
+def _wire_position(instrument: Instrument, position: Position, quote: Asset | None) -> pb.Position:
+    # Fees in the quote asset may be finer than tick times lot.
+    own, of_quote = instrument.price_decimals + instrument.quantity_decimals, quote.decimals if quote else 0
+    decimals = max(own, of_quote)
+    step = instrument.tick_size * instrument.lot_size * 10 ** (decimals - own)
+    fees = position.fees * step + position.quote_fees * 10 ** (decimals - of_quote)
     wire = pb.Position(
         symbol=instrument.symbol,
         quantity=format_quantity(instrument, position.bought - position.sold),
@@ -89,8 +99,8 @@ def _wire_position(instrument: Instrument, position: Position) -> pb.Position:
         bought_amount=format_amount(instrument, position.bought_amount),
         sold=format_quantity(instrument, position.sold),
         sold_amount=format_amount(instrument, position.sold_amount),
-        fees=format_amount(instrument, position.fees),
-        cash=format_amount(instrument, position.sold_amount - position.bought_amount - position.fees),
+        fees=format_units(fees, decimals),
+        cash=format_units((position.sold_amount - position.bought_amount) * step - fees, decimals),
         bought_avg_px=format_average(instrument, position.bought_amount, position.bought),
         sold_avg_px=format_average(instrument, position.sold_amount, position.sold),
         limits=pb.AccountLimits(),

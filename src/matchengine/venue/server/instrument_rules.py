@@ -25,6 +25,7 @@ from matchengine.exchange.types import (
     MAX_INT64,
     MAX_RANGES,
     RULE_UNITS,
+    WHOLE_RATE,
     CommandType,
     Listing,
     Phase,
@@ -40,6 +41,7 @@ from matchengine.venue.typed_records import reason_name
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import InstrumentAssets
 
 
 _TEXTS: Final = {Unit.TICKS: PRICE, Unit.LOTS: QUANTITY, Unit.AMOUNT: AMOUNT}
@@ -49,8 +51,8 @@ _RULES: Final = TypedValues(
     pb.InstrumentRules,
     Rule,
     {rule: _TEXTS[unit] for rule, unit in RULE_UNITS.items()} | {Rule.PRICE_STEP: _PARSED_APART},
+    but_for="maker_rebate",
 )
-_A_MILLION: Final = 1_000_000
 _MAX_DIGITS: Final = len(str(MAX_INT64))
 
 
@@ -63,6 +65,8 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
     steps = _steps(instrument, rules.price_steps) if values.pop(Rule.PRICE_STEP, None) is not None else []
     for rule, value in values.items():
         _check(rule, value)
+    if rules.HasField("maker_rebate"):
+        values[Rule.MAKER_FEE] = -rules.maker_rebate
     in_order = sorted(values.items(), key=lambda item: (item[0] == Rule.PHASE, item[0]))
     settings = [*steps, *((rule, value, 0) for rule, value in in_order)]
     last = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument.number).pack() if cancels_orders else b""
@@ -106,8 +110,24 @@ def _check(rule: Rule, value: int) -> None:
     is_time_of_day = Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT
     if value < 0 or (is_time_of_day and value > A_DAY):
         raise InvalidArgumentError(f"{field}: {value} ns is not a time from 0 to {A_DAY}")
-    if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and value > _A_MILLION:
+    if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and value > WHOLE_RATE:
         raise InvalidArgumentError(f"{field}: {value} millionths are more than the whole amount")
+
+
+def check_fees(assets: InstrumentAssets | None, rules: pb.InstrumentRules) -> None:
+    """Raise InvalidArgumentError for rates that an instrument with these assets cannot have."""
+    if rules.HasField("maker_rebate") and rules.HasField("maker_fee"):
+        raise InvalidArgumentError("maker_rebate: given together with maker_fee; a maker pays or is paid")
+    if rules.maker_rebate > WHOLE_RATE:
+        raise InvalidArgumentError(f"maker_rebate: {rules.maker_rebate} millionths are more than the whole amount")
+    if assets is None or assets.is_fee_received:
+        if rules.maker_rebate:
+            rule = "needs an instrument with assets whose fee mode is quote"
+            raise InvalidArgumentError(f"maker_rebate: {rules.maker_rebate} {rule}")
+        return
+    for field, rate in ("maker_fee", rules.maker_fee), ("taker_fee", rules.taker_fee):
+        if rate > assets.max_fee:
+            raise InvalidArgumentError(f"{field}: {rate} millionths are above the max_fee of {assets.max_fee}")
 
 
 def wire_rules(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentRules:
@@ -115,7 +135,10 @@ def wire_rules(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentR
     rules = pb.InstrumentRules(phase=cast("pb.Phase", engine.rule(instrument.number, Rule.PHASE)))
     # The seed would tell others how large an iceberg is.
     public = (rule for rule in _RULES.fields if rule != Rule.REFRESH_SEED)
-    _RULES.fill(rules, {rule: engine.rule(instrument.number, rule) for rule in public}, instrument)
+    values = {rule: engine.rule(instrument.number, rule) for rule in public}
+    if values[Rule.MAKER_FEE] < 0:
+        rules.maker_rebate = -values.pop(Rule.MAKER_FEE)
+    _RULES.fill(rules, values, instrument)
     if steps := engine.price_steps(instrument.number):
         rules.price_steps = " ".join(
             f"{format_price(instrument, start)}:{format_price(instrument, step)}" for start, step in steps

@@ -117,6 +117,23 @@ def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instru
         tick_size=format_price(instrument, 1),
         lot_size=format_quantity(instrument, 1),
         delisted=engine.is_delisted(instrument.number),
+        assets=_wire_assets(engine, instrument),
+    )
+
+
+def _wire_assets(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentAssets | None:
+    named = engine.instrument_assets(instrument.number)
+    if named is None:
+        return None
+    base, quote = engine.assets[named.base - 1], engine.assets[named.quote - 1]
+    return pb.InstrumentAssets(
+        base=base.symbol,
+        quote=quote.symbol,
+        fee_mode=pb.FEE_MODE_RECEIVED if named.is_fee_received else pb.FEE_MODE_QUOTE,
+        max_fee=named.max_fee,
+        fee_account=named.fee_account,
+        base_decimals=base.decimals,
+        quote_decimals=quote.decimals,
     )
 
 

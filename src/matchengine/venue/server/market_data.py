@@ -11,6 +11,7 @@ import grpc
 
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
+from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
@@ -21,7 +22,9 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
 from matchengine.venue.feeds import unnumbered
 from matchengine.venue.journal import queries
+from matchengine.venue.server import balances
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
+from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
@@ -30,7 +33,6 @@ from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_records import full_row, full_rows
 
 if TYPE_CHECKING:
-    from matchengine.exchange.full_reports import FullReport
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Level, OpenOrder
@@ -123,7 +125,8 @@ class MarketDataService(MarketDataServicer):
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
-        (report,) = full_rows(found.rows[0], engine.instruments)
+        full = unpack_full_report(found.rows[0])
+        (report,) = full_rows(found.rows[0], engine.instruments, balances.assets_of(engine, full.instrument))
         require_order(self._node, report.order_id, report.account, request.trader)
         if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.
@@ -215,6 +218,40 @@ class MarketDataService(MarketDataServicer):
         response = wire_account(engine_of(self._node), request.account)
         response.index = index
         return response
+
+    @unary
+    async def Assets(self, _request: pb.AssetsRequest) -> pb.AssetsResponse:
+        """All assets, in order of their numbers."""
+        index = await self._node.read_index()
+        return pb.AssetsResponse(assets=map(balances.wire_asset, engine_of(self._node).assets), index=index)
+
+    @unary
+    async def Balances(self, request: pb.AccountRequest) -> pb.BalancesResponse:
+        """What an account owns."""
+        index = await self._node.read_index()
+        require_account(self._node, request.account, request.trader)
+        response = balances.account_balances(engine_of(self._node), request.account)
+        response.index = index
+        return response
+
+    @unary
+    async def AllBalances(self, request: pb.AllBalancesRequest) -> pb.BalancesResponse:
+        """A page of what all accounts own."""
+        await self._node.read_index()
+        engine = engine_of(self._node)
+        only = find_asset(engine, "asset", request.asset) if request.asset else None
+        index, page = await self._node.examine(lambda: balances.page_of_balances(engine, request.first_account, only))
+        page.index = index
+        return page
+
+    @unary
+    async def FundingStatus(self, request: pb.FundingStatusRequest) -> pb.FundingStatusResponse:
+        """Totals, sources and open withdrawals."""
+        await self._node.read_index()
+        engine = engine_of(self._node)
+        index, status = await self._node.examine(lambda: balances.funding_status(engine, request.source))
+        status.index = index
+        return status
 
     @unary
     async def Grants(self, request: pb.GrantsRequest) -> pb.GrantsResponse:

@@ -59,6 +59,13 @@ def add_exchange_metrics(node: RaftNode) -> None:
     node.add_metric("trades_total", "Trades of the exchange.", lambda: engine.totals()[2])
     text = "Commands that were rejected, and orders that ended without a request, since this node restored a snapshot."
     node.add_metric("rejects_total", text, lambda: _by_name(engine.reasons()), "reason")
+    text = "What all accounts own of an asset: deposits less posted withdrawals."
+    node.add_metric("asset_supply", text, lambda: _supplies(engine), "asset")
+
+
+def _supplies(engine: MatchingEngine) -> dict[str, float]:
+    totals = engine.asset_totals()
+    return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in engine.assets}
 
 
 def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:

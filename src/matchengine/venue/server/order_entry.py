@@ -29,6 +29,8 @@ from matchengine.exchange.codec import (
 )
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.layout import KIND_SESSIONS
+from matchengine.exchange.levels import BALANCES
+from matchengine.exchange.money_codec import pack_funding
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -45,14 +47,16 @@ from matchengine.util.answers import Answer, behind, head, pieces, size_of, whol
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
+from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
 from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
+from matchengine.venue.server.fills import Fills
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
-from matchengine.venue.server.instrument_rules import instrument_answer, pack_instrument, pack_rules
+from matchengine.venue.server.instrument_rules import check_fees, instrument_answer, pack_instrument, pack_rules
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
-from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of
+from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
 from matchengine.venue.server.translation import REPORTS_AT_ONCE, add_answer, brief, require_reports
 from matchengine.venue.server.typed_values import refusal
@@ -60,6 +64,7 @@ from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
+    from matchengine.exchange import money_codec
     from matchengine.replication.contracts.backend import Outcome
     from matchengine.replication.host.raft_node import RaftNode
 
@@ -177,11 +182,12 @@ class _Batches:
         require_reports(request.sequence, reply.payload)
         if request.brief:
             reply = msgspec.structs.replace(reply, payload=await brief(reply.payload))
+        fills = self._fills(reply)
         for data, position, more in slices(
             request, reply, header=ANSWER_HEADER_BYTES, unit=REPORT_BYTES, size=REPORTS_PER_SLICE
         ):
             response = self._typed_response(request, reply, position=position, more=more)
-            await self._add_reports(response, data)
+            await self._add_reports(response, data, fills)
             yield response
 
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
@@ -196,15 +202,21 @@ class _Batches:
         else:
             require_reports(request.sequence, reply.payload)
             response = self._typed_response(request, reply)
-            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER_BYTES))
+            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER_BYTES), self._fills(reply))
         require_fits(request.sequence, response.ByteSize(), limit)
         return response
 
-    async def _add_reports(self, response: pb.SubmitResponse, reports: Answer) -> None:
+    def _fills(self, reply: SessionAnswer) -> Fills | None:
+        exchange = recorded_exchange_of(self._node)
+        return exchange and Fills(exchange, reply.value, reply.place)
+
+    async def _add_reports(self, response: pb.SubmitResponse, reports: Answer, fills: Fills | None) -> None:
         for data in pieces(reports, REPORTS_AT_ONCE * REPORT_BYTES):
             if response.reports:
                 await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
             add_answer(response, data, engine_of(self._node))
+            if fills is not None:
+                await fills.complete(response.reports, data)
 
 
 def _wants_packed(request: pb.SubmitRequest) -> bool:
@@ -308,7 +320,10 @@ class OrderEntryService(OrderEntryServicer):
                 await require_level(self._node, what, machine=level)
         if request.cancel_orders:
             await require_level(self._node, "cancelling the orders of an instrument", machine=3)
+        if request.rules.maker_rebate:
+            await require_level(self._node, "rebates", machine=BALANCES)
         instrument = find_instrument(engine_of(self._node), request.symbol)
+        check_fees(engine_of(self._node).instrument_assets(instrument.number), request.rules)
         packed = pack_rules(instrument, request.rules, cancels_orders=request.cancel_orders)
         status, reason = await self._set(request, packed)
         return pb.SetRulesResponse(sequence=request.sequence, status=status, reason=reason)
@@ -354,6 +369,56 @@ class OrderEntryService(OrderEntryServicer):
         if reply.status is SESSION_OK:
             response.sessions.extend(answered_sessions(request, whole(reply.payload)))
         return response
+
+    @unary
+    async def AddAsset(self, request: pb.AddAssetRequest) -> pb.AssetsChangeResponse:
+        """Add an asset."""
+        await self._prepare(request, "assets", machine=BALANCES)
+        response = pb.AssetsChangeResponse(sequence=request.sequence)
+        response.status, outcomes = await self._move(request, funding.pack_asset(request))
+        for outcome in outcomes:
+            response.reason, response.text = funding.explain_asset(engine_of(self._node), request, outcome)
+        return response
+
+    @unary
+    async def SetAssets(self, request: pb.SetAssetsRequest) -> pb.AssetsChangeResponse:
+        """Name the assets of an instrument."""
+        await self._prepare(request, "assets", machine=BALANCES)
+        engine, response = engine_of(self._node), pb.AssetsChangeResponse(sequence=request.sequence)
+        instrument = find_definition(engine, request.symbol)
+        response.status, outcomes = await self._move(request, funding.pack_naming(engine, instrument, request.assets))
+        for outcome in outcomes:
+            response.reason, response.text = funding.explain_naming(engine, instrument, request.assets, outcome)
+        return response
+
+    @unary
+    async def Fund(self, request: pb.FundRequest) -> pb.FundResponse:
+        """Deposit, transfer and withdraw."""
+        await self._prepare(request, "deposits, transfers and withdrawals", machine=BALANCES)
+        engine, response = engine_of(self._node), pb.FundResponse(sequence=request.sequence)
+        requests = funding.parse_fundings(engine, request.fundings)
+        response.status, outcomes = await self._move(request, pack_funding(requests))
+        response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
+        return response
+
+    @unary
+    async def Bust(self, request: pb.BustRequest) -> pb.BustResponse:
+        """Book the opposite of a trade."""
+        await self._prepare(request, "busts", machine=BALANCES)
+        response = pb.BustResponse(sequence=request.sequence)
+        response.status, outcomes = await self._move(request, await funding.pack_bust(self._node, request))
+        for outcome in outcomes:
+            response.reason, response.text = funding.explain_bust(engine_of(self._node), request, outcome)
+        return response
+
+    async def _move(
+        self, request: NumberedRequest, packed: bytes
+    ) -> tuple[machine_pb2.SessionStatus, list[money_codec.Outcome]]:
+        """Propose a batch about money; it has no outcomes unless the session's status is OK."""
+        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
+        is_done = reply.status is SESSION_OK
+        outcomes = funding.outcomes_of(request.sequence, packed, whole(reply.payload)) if is_done else []
+        return wire_status(reply.status), outcomes
 
     async def _prepare(self, request: NumberedRequest, what: str, *, machine: int = 2) -> None:
         """Check what all settings have in common, and wait until this leader knows all instruments."""

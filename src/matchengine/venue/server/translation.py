@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -23,7 +24,7 @@ from matchengine.exchange.decimals import (
 from matchengine.exchange.layout import (
     KIND_ORDERS,
 )
-from matchengine.exchange.types import FLOATING, ExecType, OrdStatus
+from matchengine.exchange.types import FLOATING, ExecType, OrdStatus, Side
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.util.answers import Answer, head, pieces
 from matchengine.v1 import exchange_pb2 as pb
@@ -31,7 +32,7 @@ from matchengine.venue.typed_records import ReportNames, fill_in_report, wire_ti
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.queries import OpenOrder
+    from matchengine.exchange.queries import Asset, OpenOrder
 
 
 #: Translating this many takes half a millisecond.  Between two such portions a node does other work.
@@ -40,11 +41,16 @@ REPORTS_AT_ONCE: Final = 128
 
 def add_answer(response: pb.SubmitResponse, reports: bytes, engine: MatchingEngine) -> None:
     """Add packed reports, whole ones, to a response."""
-    names = ReportNames(engine.instrument, engine.text_id, lambda _instrument, _side: None)
+    names = ReportNames(engine.instrument, engine.text_id, partial(_paid_with, engine))
     # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
     add = response.reports.add
     for report in unpack_reports(reports):
         fill_in_report(add(), report, names)
+
+
+def _paid_with(engine: MatchingEngine, instrument: int, side: int) -> Asset | None:
+    assets = engine.instrument_assets(instrument)
+    return assets and engine.asset(assets.quote if side == Side.BUY else assets.base)
 
 
 def require_reports(sequence: int, answer: Answer) -> None:

@@ -36,11 +36,13 @@ AMOUNT: Final[Text] = (parse_amount, format_amount)
 class TypedValues(Generic[N]):
     """Translates messages of one kind, whose fields have the numbers of ``numbers``.
 
-    ``texts`` says which of them are decimal strings.  The others are numbers already.
+    ``texts`` says which of them are decimal strings.  The others are numbers already.  The field ``but_for`` is left to
+    the caller.
     """
 
-    def __init__(self, message: Any, numbers: type[N], texts: Mapping[N, Text]) -> None:
-        self.fields: Final[dict[N, str]] = {numbers(field.number): field.name for field in message.DESCRIPTOR.fields}
+    def __init__(self, message: Any, numbers: type[N], texts: Mapping[N, Text], *, but_for: str = "") -> None:
+        fields = (field for field in message.DESCRIPTOR.fields if field.name != but_for)
+        self.fields: Final[dict[N, str]] = {numbers(field.number): field.name for field in fields}
         self._numbers = numbers
         self._texts = texts
 
@@ -49,9 +51,10 @@ class TypedValues(Generic[N]):
 
         InvalidArgumentError for none, and for a text that is not valid.
         """
-        found = {self._numbers(field.number): value for field, value in message.ListFields()}
-        if not found:
+        given = message.ListFields()
+        if not given:
             raise InvalidArgumentError("the request has no value; it needs at least one")
+        found = {self._numbers(field.number): value for field, value in given if field.number in self.fields}
         return {number: self._parse(number, value, instrument) for number, value in found.items()}
 
     def _parse(self, number: N, value: Any, instrument: Instrument | None) -> int:

@@ -1,0 +1,75 @@
+"""Assets, balances and the state of funding as clients read them."""
+
+from __future__ import annotations
+
+import heapq
+from typing import TYPE_CHECKING, Final
+
+from matchengine.exchange.decimals import format_units
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import wire_balance
+
+if TYPE_CHECKING:
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import Asset
+
+#: Of all accounts.  One account has fewer.
+BALANCES_PER_PAGE: Final = 5000
+#: In one response; all would not fit a message.
+_MAX_WITHDRAWALS: Final = 10_000
+
+
+def wire_asset(asset: Asset) -> pb.Asset:
+    """Its definition."""
+    return pb.Asset(asset=asset.number, symbol=asset.symbol, decimals=asset.decimals)
+
+
+def assets_of(engine: MatchingEngine, instrument: int) -> dict[int, Asset]:
+    """The base and the quote asset of an instrument, if it has any, by their numbers."""
+    named = engine.instrument_assets(instrument)
+    return {number: engine.assets[number - 1] for number in (named.base, named.quote)} if named else {}
+
+
+def account_balances(engine: MatchingEngine, account: int) -> pb.BalancesResponse:
+    """What one account owns."""
+    assets, held = engine.assets, sorted(engine.balances(account).items())
+    rows = (
+        wire_balance(account, assets[n - 1], each.free, each.locked) for n, each in held if each.free or each.locked
+    )
+    return pb.BalancesResponse(balances=rows, sequence=engine.account_sequence(account))
+
+
+def page_of_balances(engine: MatchingEngine, first_account: int, only: Asset | None) -> pb.BalancesResponse:
+    """Those of whole accounts.  It looks at all balances, and so belongs on a thread."""
+    assets = engine.assets
+    wanted = (
+        (account, asset, free, locked)
+        for account, asset, free, locked, _ in engine.all_balances()
+        if account >= first_account and (free or locked) and (only is None or asset == only.number)
+    )
+    rows = heapq.nsmallest(BALANCES_PER_PAGE + 1, wanted)
+    following = rows[-1][0] if len(rows) > BALANCES_PER_PAGE else None
+    balances = (wire_balance(account, assets[n - 1], *held) for account, n, *held in rows if account != following)
+    return pb.BalancesResponse(balances=balances, next_account=following)
+
+
+def funding_status(engine: MatchingEngine, source: str) -> pb.FundingStatusResponse:
+    """Of one source, or of all if it is ``""``."""
+    assets, totals, numbers = engine.assets, engine.asset_totals(), engine.funding_sources()
+    status = pb.FundingStatusResponse(
+        totals={each.symbol: format_units(totals.get(each.number, 0), each.decimals) for each in assets},
+        next_numbers={source: numbers.get(source, 1)} if source else numbers,
+    )
+    withdrawals = [each for each in engine.open_withdrawals() if source in ("", each.source)]
+    status.open_withdrawals = len(withdrawals)
+    for each in withdrawals[:_MAX_WITHDRAWALS]:
+        asset = assets[each.asset - 1]
+        status.withdrawals.add(
+            kind=pb.FUNDING_KIND_WITHDRAW,
+            source=each.source,
+            number=each.number,
+            account=each.account,
+            asset=asset.symbol,
+            amount=format_units(each.amount, asset.decimals),
+        )
+    return status

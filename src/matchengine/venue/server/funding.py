@@ -1,0 +1,241 @@
+"""Requests about assets, funding and busts as packed batches, and their outcomes in words.
+
+Rules of this file.  What is wrong in a request by itself raises before anything is proposed, and so uses no number of a
+source.  Such a check gives the same result when the request is repeated at another leader: assets never change.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from matchengine.exchange import money_codec
+from matchengine.exchange.codec import answer_header, batch_header
+from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
+from matchengine.exchange.full_reports import unpack_full_report
+from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_DECIMALS
+from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, Outcome
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKind, Reason
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.journal import queries
+from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+from matchengine.venue.typed_records import reason_name, shortfall_text
+
+if TYPE_CHECKING:
+    from matchengine.exchange.instruments import Instrument
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import Asset
+    from matchengine.replication.host.raft_node import RaftNode
+
+#: Of fundings without a source.  Nobody else may number its instructions, so the two kinds never meet.
+AUTO_SOURCE: Final = "auto"
+_DONE: Final = ("", "")
+_ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
+
+#: The rule behind each refusal; the names in braces are those that :func:`_explain` gets.
+_RULES: Final = {
+    Reason.DUPLICATE_ASSET: "{symbol} has {decimals} decimals, and keeps them",
+    Reason.TOO_MANY_ASSETS: "the exchange has as many assets as it can",
+    Reason.TOO_MANY_ACCOUNTS: f"an account is new, and the exchange has its limit of {MAX_ACCOUNTS} accounts",
+    Reason.INSTRUMENT_DELISTED: "{symbol} is delisted",
+    Reason.ASSETS_ARE_FIXED: "{symbol} has other assets, and keeps its base and its quote asset",
+    Reason.ORDERS_ARE_OPEN: (
+        "only the fee account can change while orders are open; "
+        "`matchengine instrument set {symbol} --phase halted --cancel-orders` cancels them"
+    ),
+    Reason.UNITS_DO_NOT_FIT: (
+        "the lot {lot} has to be a whole number of the smallest unit of {base}, and tick times lot, {step}, of that of "
+        "{quote}"
+    ),
+    Reason.INVALID_RULE: (
+        "the fees of {symbol} do not fit: in the mode quote they are at most max_fee ({max_fee} millionths), and only "
+        "that mode has rebates"
+    ),
+    Reason.TOTAL_OUT_OF_LIMITS: "with {amount}, all accounts together would have 10^38 of the smallest unit or more",
+    Reason.TOO_MANY_SOURCES: "source {source} is new, and the exchange has as many sources as it can",
+    Reason.NUMBER_SKIPPED: "number {number} is ahead: the next one of source {source} is {next}",
+    Reason.NUMBER_REUSED: "number {number} of source {source} was used for another instruction",
+    Reason.DONE_BEFORE: (
+        "number {number} of source {source} was used long ago, and nothing has moved now; see the journal"
+    ),
+    Reason.TOO_MANY_WITHDRAWALS: "as many withdrawals are open as there can be; post or void some",
+    Reason.UNKNOWN_WITHDRAWAL: "source {source} has no open withdrawal with the number {number}",
+    Reason.WITHDRAWAL_ENDED: "withdrawal {number} of source {source} has been {other_ending} already",
+    Reason.INVALID_TRADE: "the journal's reports of trade {trade_id} are not those of a trade that can be booked back",
+    Reason.ALREADY_BUSTED: "trade {trade_id} is busted already",
+    Reason.TOO_MANY_BUSTS: "the exchange has busted as many trades as it can remember",
+}
+
+
+def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[Outcome]:
+    """Those in the answer to ``batch``; InvalidArgumentError if it is that to something else."""
+    asked = batch_header(batch)
+    found = money_codec.unpack_outcomes(answer) if answer_header(answer).kind == asked.kind else []
+    if len(found) != asked.count:
+        raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
+    return found
+
+
+def _explain(engine: MatchingEngine, outcome: Outcome, **words: object) -> tuple[str, str]:
+    """The fields ``reason`` and ``text`` of a response."""
+    if not outcome.reason:
+        return _DONE
+    asset = engine.asset(outcome.asset)
+    if outcome.reason == Reason.INSUFFICIENT_FUNDS and asset is not None:
+        text = f"account {outcome.account} {shortfall_text(asset, outcome.amount, outcome.available)}"
+    else:
+        text = _RULES.get(Reason(outcome.reason), "the exchange has refused it").format_map(words)
+    return reason_name(outcome.reason), text
+
+
+def find_asset(engine: MatchingEngine, field: str, symbol: str) -> Asset:
+    """The asset with this symbol; NotFoundError if there is none."""
+    asset = engine.find_asset(symbol)
+    if asset is None:
+        raise NotFoundError(f"{field}: {symbol[:MAX_TEXT]!r} is not an asset (`matchengine asset add`)")
+    return asset
+
+
+def _check_name(field: str, name: str) -> None:
+    if not money_codec.is_name(name):
+        rule = f"1 to {MAX_NAME_BYTES} printable ASCII characters without spaces"
+        raise InvalidArgumentError(f"{field}: {name[:MAX_TEXT]!r} is not {rule}")
+
+
+# --- assets --------------------------------------------------------------------------------
+
+
+def pack_asset(request: pb.AddAssetRequest) -> bytes:
+    """The batch that adds an asset."""
+    _check_name("symbol", request.symbol)
+    if request.decimals > MAX_DECIMALS:
+        raise InvalidArgumentError(f"decimals: {request.decimals} are not from 0 to {MAX_DECIMALS}")
+    return money_codec.pack_asset(request.symbol, request.decimals)
+
+
+def explain_asset(engine: MatchingEngine, request: pb.AddAssetRequest, outcome: Outcome) -> tuple[str, str]:
+    """Why an asset was not added; nothing if it is there as it was asked for."""
+    decimals = getattr(engine.find_asset(request.symbol), "decimals", None)
+    return (
+        _DONE if decimals == request.decimals else _explain(engine, outcome, symbol=request.symbol, decimals=decimals)
+    )
+
+
+def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> bytes:
+    """The batch that names the assets of an instrument."""
+    base, quote = find_asset(engine, "base", assets.base), find_asset(engine, "quote", assets.quote)
+    if base == quote:
+        raise InvalidArgumentError(f"quote: {quote.symbol} is the base as well; an instrument has two assets")
+    if assets.fee_mode not in pb.FeeMode.values():
+        raise InvalidArgumentError(f"fee_mode: {assets.fee_mode} is neither 0 (quote) nor 1 (received)")
+    if assets.max_fee > WHOLE_RATE:
+        raise InvalidArgumentError(f"max_fee: {assets.max_fee} millionths are more than the whole amount")
+    is_received = assets.fee_mode == pb.FEE_MODE_RECEIVED
+    naming = AssetNaming(instrument.number, base.number, quote.number, assets.fee_account, assets.max_fee, is_received)
+    return money_codec.pack_naming(naming)
+
+
+def explain_naming(
+    engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets, outcome: Outcome
+) -> tuple[str, str]:
+    """Why an instrument has not got its assets."""
+    sizes = {"lot": format_quantity(instrument, 1), "step": format_amount(instrument, 1)}
+    names = {"symbol": instrument.symbol, "base": assets.base, "quote": assets.quote}
+    return _explain(engine, outcome, max_fee=assets.max_fee, **names, **sizes)
+
+
+# --- funding -------------------------------------------------------------------------------
+
+
+def parse_fundings(engine: MatchingEngine, fundings: Sequence[pb.Funding]) -> list[FundingRequest]:
+    """The requests for :func:`matchengine.exchange.money_codec.pack_funding`."""
+    if not 0 < len(fundings) <= money_codec.MAX_REQUESTS:
+        raise InvalidArgumentError(f"fundings: {len(fundings)} are not from 1 to {money_codec.MAX_REQUESTS}")
+    requests: list[FundingRequest] = []
+    try:
+        for funding in fundings:
+            requests.append(_parse_funding(engine, funding))  # noqa: PERF401 - the error needs its position
+    except (InvalidArgumentError, NotFoundError) as error:
+        raise type(error)(f"funding {len(requests)}: {error}" if len(fundings) > 1 else str(error)) from None
+    return requests
+
+
+def _parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest:
+    kind, source, number = funding.kind, funding.source, funding.number
+    if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
+        raise InvalidArgumentError(f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
+    if source or number or kind in _ENDINGS:
+        _check_name("source", source)
+        if not number:
+            raise InvalidArgumentError(
+                f"number: 0 is not from 1 on; source {source} needs the number of the instruction"
+            )
+    if kind in _ENDINGS:
+        return FundingRequest(kind, source, number)
+    if source == AUTO_SOURCE:
+        raise InvalidArgumentError(f"source: {source} is numbered by the exchange; choose another name")
+    to_account = funding.to_account if kind == MovementKind.TRANSFER else 0
+    if kind == MovementKind.TRANSFER and to_account == funding.account:
+        raise InvalidArgumentError(f"to_account: {to_account} is the account that pays; a transfer needs another one")
+    asset = find_asset(engine, "asset", funding.asset)
+    units = _parse_amount(asset, funding.amount)
+    return FundingRequest(kind, source or AUTO_SOURCE, number, funding.account, asset.number, units, to_account)
+
+
+def _parse_amount(asset: Asset, text: str) -> int:
+    units, reason = parse_units(text, asset.decimals, MAX_AMOUNT_UNITS - 1)
+    if not reason:
+        return units
+    rules = {
+        Reason.QUANTITY_MALFORMED: "is not a decimal number such as 1000 or 0.5",
+        Reason.QUANTITY_TOO_PRECISE: f"has more than the {asset.decimals} decimals of {asset.symbol}",
+        Reason.QUANTITY_OVERFLOW: f"is not below {MAX_AMOUNT_UNITS // 10**asset.decimals} {asset.symbol}",
+    }
+    raise InvalidArgumentError(f"amount: {text[:MAX_TEXT]!r} {rules.get(reason, 'is not above 0')}")
+
+
+def wire_outcome(engine: MatchingEngine, request: FundingRequest, outcome: Outcome) -> pb.FundingOutcome:
+    """What has become of a funding."""
+    wire = pb.FundingOutcome(source=request.source, number=request.number or outcome.number, repeated=outcome.is_repeat)
+    if outcome.reason:
+        asset = engine.asset(request.asset)
+        wire.reason, wire.text = _explain(
+            engine,
+            outcome,
+            source=wire.source,
+            number=wire.number,
+            next=outcome.number,
+            amount=asset and f"{format_units(request.amount, asset.decimals)} {asset.symbol}",
+            other_ending="voided" if request.kind == MovementKind.WITHDRAWAL_POSTED else "posted",
+        )
+    return wire
+
+
+# --- busts ---------------------------------------------------------------------------------
+
+
+async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
+    """The batch that busts a trade, with its terms from the node's journal."""
+    exchange, trade_id = recorded_exchange_of(node), request.trade_id
+    if not 0 < trade_id <= engine_of(node).totals()[2]:
+        raise NotFoundError(f"trade_id: there has been no trade {trade_id}")
+    found = exchange and await asyncio.to_thread(exchange.journal.read, queries.parties, trade_id, exchange.index)
+    if found is None or not found.rows:
+        raise NotFoundError(
+            f"trade_id: the journal of the leader does not keep trade {trade_id}; let a node lead that does, "
+            "or correct the balances by transfers"
+        )
+    cover = request.covering_account if request.HasField("covering_account") else None
+    return money_codec.pack_bust([unpack_full_report(row) for row in found.rows], cover)
+
+
+def explain_bust(engine: MatchingEngine, request: pb.BustRequest, outcome: Outcome) -> tuple[str, str]:
+    """Why a trade was not busted."""
+    if outcome.reason == Reason.UNITS_DO_NOT_FIT:
+        return Reason.UNITS_DO_NOT_FIT.name, f"trade {request.trade_id} is no whole number of today's ticks and lots"
+    reason, text = _explain(engine, outcome, trade_id=request.trade_id)
+    if outcome.reason == Reason.INSUFFICIENT_FUNDS and not request.HasField("covering_account"):
+        text += "; a covering account can pay the rest"
+    return reason, text

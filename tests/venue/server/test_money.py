@@ -1,0 +1,308 @@
+"""Assets, funding, fees and busts as clients meet them at a node."""
+
+from __future__ import annotations
+
+from contextlib import aclosing, asynccontextmanager
+
+import pytest
+
+from matchengine import BUY, SELL, FundingError, Levels, RefusedError, fundings
+from matchengine.exchange.money_codec import FundingRequest, pack_funding
+from matchengine.exchange.types import MovementKind, Reason
+from matchengine.replication.contracts.backend import Failure
+from matchengine.service import exchange_services
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader, OrderWire
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.server import balances, funding
+from matchengine.venue.server.node_exchange import add_exchange_metrics
+
+BUYER, SELLER, FEES, COVER = 1, 2, 9, 8
+
+
+@pytest.fixture
+def venue(serving, make_node):
+    """``async with venue() as (node, buyer, seller, reader)``: 2,000 USD against 100 ACME, at 0.02 % and 0.05 %."""
+
+    @asynccontextmanager
+    async def start(buyers_class=ExchangeClient):
+        node = make_node()
+        async with serving(node, exchange_services):
+            here = [node.served_at]
+            async with (
+                buyers_class(here, account=BUYER) as buyer,
+                ExchangeClient(here, account=SELLER) as seller,
+                ExchangeReader(here, account=BUYER) as reader,
+            ):
+                await buyer.add_asset("USD", 2)
+                await buyer.add_asset("ACME", 0)
+                await buyer.add_instrument("ACME", "0.01", "1")
+                await buyer.set_assets("ACME", "ACME", "USD", fee_account=FEES, max_fee=500)
+                await buyer.set_rules("ACME", maker_fee=200, taker_fee=500, positions=True)
+                await buyer.fund([fundings.deposit(BUYER, "USD", "2000"), fundings.deposit(SELLER, "ACME", "100")])
+                yield node, buyer, seller, reader
+
+    return start
+
+
+def held(rows):
+    return {each.asset: (each.free, each.locked) for each in rows}
+
+
+async def owned(reader, account):
+    return held((await reader.for_account(account).balances()).balances)
+
+
+async def trade(buyer, seller):
+    await seller.new_order("ACME", SELL, "40", "9.90", cl_ord_id=1)
+    return await buyer.new_order("ACME", BUY, "100", "10.00", cl_ord_id="first")
+
+
+async def first(stream, count):
+    async with aclosing(stream):
+        return [await anext(stream) for _ in range(count)]
+
+
+# --- orders --------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("client", [ExchangeClient, GatewayClient])
+async def test_answers_have_fees_and_shortfalls(venue, client):
+    async with venue(client) as (_, buyer, seller, reader):
+        fills = [each for each in await trade(buyer, seller) if each.exec_type == "F"]
+        assert [(each.account, each.fee, each.fee_asset, each.liquidity) for each in fills] == [
+            (BUYER, "0.20", "USD", pb.LIQUIDITY_TAKER),
+            (SELLER, "0.08", "USD", pb.LIQUIDITY_MAKER),
+        ]
+        (change,) = await buyer.replace("ACME", "first", price="30.00")
+        assert (change.reason, change.text) == ("INSUFFICIENT_FUNDS", "needs 1801.20 USD, and 1603.80 USD is available")
+        assert (change.trade_id, change.last_px, change.last_qty) == (0, "", "")
+        (sale,) = await seller.new_order("ACME", SELL, "61", "11.00", cl_ord_id=2)
+        assert sale.text == "needs 61 ACME, and 60 ACME is available"
+        assert await owned(reader, BUYER) == {"USD": ("1003.20", "600.60"), "ACME": ("40", "0")}
+        (position,) = (await reader.account_status()).positions
+        assert (position.fees, position.cash) == ("0.20", "-396.20")
+
+
+async def test_fills_without_assets_have_their_liquidity_and_a_booked_fee(venue):
+    async with venue() as (_, buyer, seller, _reader):
+        await buyer.add_instrument("PLAIN", "0.01", "1")
+        await seller.new_order("PLAIN", SELL, "2", "100", cl_ord_id=1)
+        _, unbooked, _ = await buyer.new_order("PLAIN", BUY, "1", "100", cl_ord_id=1)
+        await buyer.set_rules("PLAIN", positions=True, taker_fee=1000)
+        _, booked, _ = await buyer.new_order("PLAIN", BUY, "1", "100", cl_ord_id=2)
+        found = [(each.fee, each.fee_asset, each.liquidity) for each in (unbooked, booked)]
+        assert found == [("", "", pb.LIQUIDITY_TAKER), ("0.10", "", pb.LIQUIDITY_TAKER)]
+
+
+async def test_a_rebate_is_a_makers_fee_below_0(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await buyer.set_rules("ACME", maker_fee=-300)
+        rules = (await reader.instrument_status("ACME")).rules
+        assert (rules.maker_rebate, rules.HasField("maker_fee")) == (300, False)
+        assert [each.fee for each in await trade(buyer, seller)] == ["", "0.20", "-0.11"]
+        with pytest.raises(RefusedError, match="taker_fee: 501 millionths are above the max_fee of 500"):
+            await buyer.set_rules("ACME", taker_fee=501)
+        await buyer.add_instrument("PLAIN", "0.01", "1")
+        with pytest.raises(RefusedError, match="maker_rebate: 1 needs an instrument with assets"):
+            await buyer.set_rules("PLAIN", maker_fee=-1)
+
+
+async def test_orders_have_an_amount_a_profit_to_take_an_activation_and_a_new_stop_price(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await seller.new_order("ACME", SELL, "40", "10.00", cl_ord_id=1)
+        _, fill, _ = await buyer.market_order("ACME", BUY, amount="105", cl_ord_id=1)
+        assert (fill.last_qty, (await reader.order(cl_ord_id=1)).last_report.by_amount) == ("10", True)
+        (both,) = await buyer.market_order("ACME", BUY, "1", amount="105", cl_ord_id=2)
+        assert both.reason == "QUANTITY_NOT_ALLOWED"
+        await buyer.market_order("ACME", SELL, "1", cl_ord_id=3, stop_price="12.00", take_profit=True)
+        await buyer.replace("ACME", 3, stop_price="13.00")
+        await buyer.market_order("ACME", SELL, "1", cl_ord_id=4, trail="0.50", activation_price="11.00")
+        profit, trailing = await reader.open_orders()
+        assert (profit.take_profit, profit.last_report.take_profit, profit.stop_price) == (True, True, "13.00")
+        assert (trailing.activation_price, trailing.last_report.activation_price) == ("11.00", "11.00")
+        assert not trailing.last_report.min_quantity
+
+
+def test_terms_that_an_older_node_would_ignore_come_in_a_command_that_it_rejects():
+    commands = [
+        pb.Command(new_order=pb.NewOrder(stop_price="1")),
+        pb.Command(new_order=pb.NewOrder(take_profit=True), trader="tom"),
+        pb.Command(new_order=pb.NewOrder(activation_price="1")),
+        pb.Command(replace=pb.ReplaceOrder(stop_price="1")),
+    ]
+    sent = OrderWire().request(1, 1, 0, commands, 0).commands
+    assert [each.WhichOneof("command") for each in sent] == ["new_order", "newer", "newer", "newer"]
+    assert (sent[1].trader, sent[1].newer) == ("tom", commands[1])
+
+
+# --- feeds and busts -----------------------------------------------------------------------
+
+
+async def test_the_feed_has_every_change_of_a_balance_and_only_orders_are_tracked(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        async with aclosing(reader.follow_orders()) as orders:
+            assert (await anext(orders)).leaves_qty == "60"
+            await buyer.bust(1)
+            await buyer.transfer(BUYER, SELLER, "USD", "0.50", source="desk", number=1)
+            await buyer.cancel("first")
+            assert (await anext(orders)).last_report.exec_type == "4"
+        reports = await first(reader.reports(after=0), 6)
+        assert [(each.sequence, each.exec_type) for each in reports] == [*enumerate("M0FHM4", 1)]
+        assert reports == list((await reader.executions(all_reports=True)).reports)
+        deposit, _, fill, bust, transfer, cancel = reports
+        assert deposit.change == pb.BalanceChange(
+            kind=pb.CHANGE_KIND_DEPOSIT, amount="2000.00", source="auto", number=1
+        )
+        assert held(fill.balances) == {"USD": ("1003.20", "600.60"), "ACME": ("40", "0")}
+        assert (bust.trade_id, bust.fee, held(bust.balances)["USD"]) == (1, "-0.20", ("1399.40", "600.60"))
+        assert (transfer.change.amount, transfer.change.other_account) == ("-0.50", SELLER)
+        assert held(cancel.balances) == {"USD": ("1999.50", "0.00")}
+        assert (await reader.order(cl_ord_id="first")).last_report == cancel
+
+
+async def test_a_bust_needs_a_trade_and_its_funds(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        await buyer.fund([fundings.withdraw(SELLER, "USD", "95.92"), fundings.deposit(COVER, "USD", "100")])
+        with pytest.raises(RefusedError, match="trade_id: there has been no trade 2"):
+            await buyer.bust(2)
+        with pytest.raises(RefusedError, match=r"account 2 needs 395.92 USD, and 300.00 USD is available; a covering"):
+            await buyer.bust(1)
+        await buyer.bust(1, covering_account=COVER)
+        with pytest.raises(RefusedError, match="ALREADY_BUSTED: trade 1 is busted already"):
+            await buyer.bust(1)
+        assert await owned(reader, COVER) == {"USD": ("4.08", "0.00")}
+        assert (await reader.for_account(SELLER).order(cl_ord_id=1)).ord_status == "2"
+
+
+# --- funding -------------------------------------------------------------------------------
+
+
+async def test_a_number_pays_once_in_whichever_session_it_comes(venue):
+    async with venue() as (node, one, other, reader):
+        outcomes = [await each.deposit(7, "USD", "5", source="bank", number=1) for each in (one, other)]
+        assert [each.repeated for each in outcomes] == [False, True]
+        with pytest.raises(FundingError, match="NUMBER_REUSED: number 1 of source bank was used for another"):
+            await one.deposit(7, "USD", "6", source="bank", number=1)
+        with pytest.raises(FundingError, match="number 3 is ahead: the next one of source bank is 2"):
+            await one.deposit(7, "USD", "6", source="bank", number=3)
+        assert [(await each.deposit(7, "USD", "1")).number for each in (one, other)] == [3, 4]
+        propose = node.engine.propose
+
+        def execute_and_fail(data, done, extensions=b""):
+            node.engine.propose = propose
+            propose(data, lambda _: done(Failure(node.engine.failure)), extensions)
+
+        node.engine.propose = execute_and_fail
+        assert (await one.deposit(7, "USD", "1")).number == 5
+        assert node.engine.propose == propose
+        assert await owned(reader, 7) == {"USD": ("8.00", "0.00")}
+        assert (await reader.funding_status()).next_numbers == {"auto": 6, "bank": 2}
+        assert (await reader.funding_status("new")).next_numbers == {"new": 1}
+
+
+async def test_a_withdrawal_is_locked_until_it_is_posted_or_voided(venue):
+    async with venue() as (node, client, _, reader):
+        add_exchange_metrics(node)
+        paid = await client.withdraw(BUYER, "USD", "100")
+        await client.withdraw(BUYER, "USD", "50", source="bank", number=1)
+        assert await owned(reader, BUYER) == {"USD": ("1850.00", "150.00")}
+        waiting = fundings.withdraw(BUYER, "USD", "50.00", source="bank", number=1)
+        assert list((await reader.funding_status("bank")).withdrawals) == [waiting]
+        await client.post_withdrawal(paid.source, paid.number)
+        await client.void_withdrawal("bank", 1)
+        with pytest.raises(FundingError, match="withdrawal 1 of source bank has been voided already"):
+            await client.post_withdrawal("bank", 1)
+        status = await reader.funding_status()
+        assert (status.totals, status.open_withdrawals) == ({"USD": "1900.00", "ACME": "100"}, 0)
+        (supply,) = (each for each in node.metrics if each.name == "asset_supply")
+        assert supply.read() == {"USD": 1900, "ACME": 100}
+
+
+async def test_many_accounts_are_funded_in_one_call_and_read_in_pages(venue, monkeypatch):
+    monkeypatch.setattr(balances, "BALANCES_PER_PAGE", 501)
+    async with venue() as (_, client, _seller, reader):
+        accounts = range(100, 601)
+        deposits = [fundings.deposit(each, asset, "1") for each in accounts for asset in ("USD", "ACME")]
+        with pytest.raises(FundingError, match=r"account 7 needs 1 ACME, and 0 ACME is .* \(1 of 1003 were") as error:
+            await client.fund([fundings.transfer(7, 8, "ACME", "1"), *deposits])
+        assert [each.number for each in error.value.outcomes] == [*range(3, 1006)]
+        found = [(each.account, each.asset) async for each in reader.all_balances()]
+        assert found == [(BUYER, "USD"), (SELLER, "ACME"), *((each.account, each.asset) for each in deposits)]
+        assert [each.account async for each in reader.all_balances("USD")] == [BUYER, *accounts]
+
+
+async def test_what_is_wrong_in_itself_names_field_value_and_rule_and_uses_no_number(venue):
+    async with venue() as (_, client, _seller, reader):
+        for instruction, text in (
+            (fundings.deposit(1, "USD", "1.005"), "amount: '1.005' has more than the 2 decimals of USD"),
+            (fundings.deposit(1, "USD", "-1"), "amount: '-1' is not above 0"),
+            (fundings.deposit(1, "USD", "0.00"), "amount: '0.00' is not above 0"),
+            (fundings.deposit(1, "USD", "1e3"), "amount: '1e3' is not a decimal number"),
+            (fundings.deposit(1, "USD", str(10**36)), f"is not below {10**36} USD"),
+            (fundings.deposit(1, "EUR", "1"), "asset: 'EUR' is not an asset"),
+            (fundings.deposit(1, "USD", "1", source="bank"), "number: 0 is not from 1 on"),
+            (fundings.deposit(1, "USD", "1", number=1), "source: '' is not 1 to 16"),
+            (fundings.deposit(1, "USD", "1", source="auto", number=3), "source: auto is numbered by the exchange"),
+            (fundings.transfer(1, 1, "USD", "1"), "to_account: 1 is the account that pays"),
+            (pb.Funding(), "kind: 0 is not from 1 to 5"),
+        ):
+            with pytest.raises(RefusedError, match=f"funding 1: .*{text}"):
+                await client.fund([fundings.deposit(1, "USD", "1"), instruction])
+        assert (await reader.funding_status()).next_numbers == {"auto": 3}
+        with pytest.raises(FundingError, match=r"TOTAL_OUT_OF_LIMITS: with 9+.00 USD"):
+            await client.deposit(1, "USD", "9" * 36)
+        with pytest.raises(RefusedError, match="kind"):
+            await client.apply(pack_funding([FundingRequest(MovementKind.DEPOSIT, "bank", 1, 1, 1, 100)]))
+
+
+def test_every_refusal_of_money_has_words():
+    refused_before = {"UNKNOWN_ASSET", "INVALID_ASSET", "INVALID_AMOUNT", "SAME_ACCOUNT"}
+    of_money = (each for each in Reason if Reason.UNKNOWN_ASSET <= each <= Reason.TOO_MANY_BUSTS)
+    assert {each.name for each in of_money if each not in funding._RULES} == refused_before
+
+
+# --- assets --------------------------------------------------------------------------------
+
+
+async def test_assets_are_added_and_named_for_good(venue):
+    async with venue() as (_, client, seller, reader):
+        await client.add_asset("USD", 2)
+        assert [(each.symbol, each.decimals) for each in await reader.assets()] == [("USD", 2), ("ACME", 0)]
+        named = pb.InstrumentAssets(base="ACME", quote="USD", max_fee=500, fee_account=FEES, quote_decimals=2)
+        assert (await reader.instruments()).instruments[0].assets == named
+        await client.add_instrument("FINE", "0.001", "1")
+        await seller.new_order("ACME", SELL, "1", "10", cl_ord_id=1)
+        for call, text in (
+            (client.add_asset("USD", 3), "DUPLICATE_ASSET: USD has 2 decimals"),
+            (client.add_asset("EUR", 19), "decimals: 19 are not from 0 to 18"),
+            (client.set_assets("ACME", "ACME", "USD", max_fee=600), "ORDERS_ARE_OPEN: only the fee account"),
+            (client.set_assets("FINE", "ACME", "USD"), "tick times lot, 0.001, of that of USD"),
+            (client.set_assets("FINE", "USD", "USD"), "quote: USD is the base as well"),
+        ):
+            with pytest.raises(RefusedError, match=text):
+                await call
+
+
+async def test_below_its_level_money_is_refused_and_nobody_has_any(serving, make_node):
+    node = make_node()
+    node.machine.levels = Levels(3, 6)
+    async with (
+        serving(node, exchange_services),
+        ExchangeClient([node.served_at]) as client,
+        ExchangeReader([node.served_at]) as reader,
+    ):
+        await client.add_instrument("ACME", "0.01", "1")
+        for call in (
+            client.add_asset("USD", 2),
+            client.set_assets("ACME", "ACME", "USD"),
+            client.deposit(1, "USD", "1"),
+            client.bust(1),
+            client.set_rules("ACME", maker_fee=-1),
+        ):
+            with pytest.raises(RefusedError, match=r"needs feature level \d.7, and the cluster is at 3.6"):
+                await call
+        (order,) = await client.market_order("ACME", SELL, "1", cl_ord_id=1, stop_price="12", take_profit=True)
+        assert (order.reason, await reader.assets(), await owned(reader, 1)) == ("UNKNOWN_COMMAND", [], {})
