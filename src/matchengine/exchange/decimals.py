@@ -53,6 +53,16 @@ def parse_amount(instrument: Instrument, text: str) -> tuple[int, Reason]:
     return _parse(text, decimals, instrument.tick_size * instrument.lot_size, _QUANTITY)
 
 
+def parse_budget(instrument: Instrument, text: str) -> tuple[int, Reason]:
+    """As :func:`parse_amount`, for the most that may be spent, which is rounded down."""
+    units, reason = parse_units(text, MAX_TEXT, 10 ** (2 * MAX_TEXT))
+    decimals = instrument.price_decimals + instrument.quantity_decimals
+    budget = units // (10 ** (MAX_TEXT - decimals) * instrument.tick_size * instrument.lot_size)
+    if budget > MAX_INT64:
+        return 0, Reason.QUANTITY_OVERFLOW
+    return budget, reason or (Reason.NONE if budget else Reason.QUANTITY_ZERO)
+
+
 def parse_units(text: str, decimals: int, most: int) -> tuple[int, Reason]:
     """Up to ``most`` units of 10^-decimals, with the reasons of a quantity."""
     return _parse(text, decimals, 1, _QUANTITY, most)

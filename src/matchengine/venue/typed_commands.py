@@ -20,7 +20,7 @@ from matchengine.exchange.codec import (
     pack_batch,
 )
 from matchengine.exchange.decimals import (
-    parse_amount,
+    parse_budget,
     parse_price,
     parse_quantity,
 )
@@ -198,8 +198,8 @@ def _budget(order: pb.NewOrder, batch: _Batch) -> tuple[int, int, int]:
     _, invalid, price, _ = batch.amounts(order.symbol, order.price or None, None)
     if instrument is None or invalid:
         return invalid, 0, 0
-    budget, reason = parse_amount(instrument, order.amount)
-    return Reason.QUANTITY_NOT_ALLOWED if order.quantity else reason, price, budget
+    budget, reason = parse_budget(instrument, order.amount)
+    return Reason.QUANTITY_MALFORMED if order.quantity else reason, price, budget
 
 
 def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attributes, int]:

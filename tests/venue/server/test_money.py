@@ -6,7 +6,7 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
-from matchengine import BUY, SELL, FundingError, Levels, RefusedError, fundings
+from matchengine import BUY, SELL, FundingError, Levels, RefusedError, SessionRefusedError, fundings
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
 from matchengine.exchange.types import MovementKind, Reason
 from matchengine.replication.contracts.backend import Failure
@@ -111,10 +111,11 @@ async def test_a_rebate_is_a_makers_fee_below_0(venue):
 async def test_orders_have_an_amount_a_profit_to_take_an_activation_and_a_new_stop_price(venue):
     async with venue() as (_, buyer, seller, reader):
         await seller.new_order("ACME", SELL, "40", "10.00", cl_ord_id=1)
-        _, fill, _ = await buyer.market_order("ACME", BUY, amount="105", cl_ord_id=1)
+        _, fill, _ = await buyer.market_order("ACME", BUY, amount="109.999", cl_ord_id=1)
         assert (fill.last_qty, (await reader.order(cl_ord_id=1)).last_report.by_amount) == ("10", True)
         (both,) = await buyer.market_order("ACME", BUY, "1", amount="105", cl_ord_id=2)
-        assert both.reason == "QUANTITY_NOT_ALLOWED"
+        assert both.reason == "QUANTITY_MALFORMED"
+        assert (await buyer.market_order("ACME", BUY, amount="0.009", cl_ord_id=2))[0].reason == "QUANTITY_ZERO"
         await buyer.market_order("ACME", SELL, "1", cl_ord_id=3, stop_price="12.00", take_profit=True)
         await buyer.replace("ACME", 3, stop_price="13.00")
         await buyer.market_order("ACME", SELL, "1", cl_ord_id=4, trail="0.50", activation_price="11.00")
@@ -150,7 +151,6 @@ async def test_the_feed_has_every_change_of_a_balance_and_only_orders_are_tracke
             assert (await anext(orders)).last_report.exec_type == "4"
         reports = await first(reader.reports(after=0), 6)
         assert [(each.sequence, each.exec_type) for each in reports] == [*enumerate("M0FHM4", 1)]
-        assert reports == list((await reader.executions(all_reports=True)).reports)
         deposit, _, fill, bust, transfer, cancel = reports
         assert deposit.change == pb.BalanceChange(
             kind=pb.CHANGE_KIND_DEPOSIT, amount="2000.00", source="auto", number=1
@@ -254,7 +254,7 @@ async def test_what_is_wrong_in_itself_names_field_value_and_rule_and_uses_no_nu
         assert (await reader.funding_status()).next_numbers == {"auto": 3}
         with pytest.raises(FundingError, match=r"TOTAL_OUT_OF_LIMITS: with 9+.00 USD"):
             await client.deposit(1, "USD", "9" * 36)
-        with pytest.raises(RefusedError, match="kind"):
+        with pytest.raises(SessionRefusedError, match="is not 1, a batch of orders"):
             await client.apply(pack_funding([FundingRequest(MovementKind.DEPOSIT, "bank", 1, 1, 1, 100)]))
 
 

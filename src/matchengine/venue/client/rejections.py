@@ -54,7 +54,7 @@ _RULES: Final = {
         "stop {stop} is not valid: a stop order has either a stop price, or a trail below 100% from a last trade or an "
         "activation price; only the first kind can take profit, or get a new stop price while it waits"
     ),
-    "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given beside an amount, or the change keeps the quantity",
+    "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given, but the change keeps the quantity",
     "QUANTITY_OVERFLOW": "quantity {quantity} is too large together with what has been executed",
     "QUANTITY_OUT_OF_LIMITS": "quantity {quantity} is outside the limits of {symbol} or account {account}{quantities}",
     "AMOUNT_OUT_OF_LIMITS": (
@@ -238,8 +238,8 @@ class _Rejected:
             return ""
         order = self._order
         if kind == "QUANTITY" and order.amount:
-            step = "tick times the lot"
-            return f"amount {_shown(order.amount)} {_OF_AMOUNTS.get(fault) or _OF_NUMBERS[fault].format(step=step)}"
+            rule = "is given together with a quantity" if order.quantity else _OF_AMOUNTS.get(fault, _OF_NUMBERS[fault])
+            return f"amount {_shown(order.amount)} {rule.format(step='tick and the lot')}"
         if kind == "PRICE":
             trail, offset = order.trail.removesuffix("%"), order.peg_offset.removeprefix("-")
             fields = {
