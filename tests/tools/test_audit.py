@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 from exchange_tools import batch, instrument_batch, new
+from funded_flow import SETUP, funded_flow
 from msgspec.structs import replace
 from random_batches import random_batch
 
@@ -13,6 +14,7 @@ from command_line import run_here
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Side
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
@@ -232,3 +234,30 @@ def test_a_newer_level_is_no_difference(tmp_path):
 def test_bad_input_is_refused(tmp_path, options, said):
     done = run_here("audit", tmp_path, *options.split())
     assert (done.code, said in done.err) == (2, True)
+
+
+def test_it_proves_the_money_from_the_beginning_and_from_a_checkpoint(tmp_path):
+    history = History(funded_flow(0)[len(LISTINGS) : 60])
+    history.write(tmp_path, checkpoints=[40])
+    code, ranges, whole = audited(tmp_path)
+    assert (code, ranges) == (0, [(1, 60, "confirmed")])
+    code, _, late = audited(tmp_path, "--from", at(50))
+    assert code == 0 and 0 < late["movements"] < whole["movements"]
+    assert late["totals"] == whole["totals"]
+    assert f"in all accounts: {whole['totals']['USD']} USD, " in run_here("audit", tmp_path).out
+
+
+def test_it_finds_a_wrong_hold_that_executing_again_repeats(tmp_path, monkeypatch):
+    honest = MatchingEngine.take_full_reports
+
+    def leaking(engine):
+        reports = unpack_full_reports(b"".join(honest(engine)))
+        leaked = (replace(each, balance=replace(each.balance, locked=1)) if each.order_id else each for each in reports)
+        return (b"".join(each.pack() for each in leaked),)
+
+    monkeypatch.setattr(MatchingEngine, "take_full_reports", leaking)
+    History([*SETUP[len(LISTINGS) :], *ORDERS]).write(tmp_path)
+    code, ranges, found = audited(tmp_path)
+    assert (code, ranges) == (1, [(1, 10, "confirmed"), (11, 14, "from the difference on")])
+    assert found["broken_invariant"].startswith("entry 11: report 3 of account 1: asset 2: ")
+    assert "money does not add up" in run_here("audit", tmp_path).out

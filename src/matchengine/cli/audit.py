@@ -55,10 +55,11 @@ def audit(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Execute the commands of a journal again, and confirm every report, book update and state hash.
+    """Execute the commands of a journal again, and confirm every report, book update, state hash and balance.
 
-    This machine does the work.  Exit code 0: all that is kept is confirmed.  1: something differs, or the moment of
-    `--until` cannot be reproduced.  4: nothing differs, but some entries within the retention are not confirmed.
+    This machine does the work.  Exit code 0: all that is kept is confirmed.  1: something differs, money does not add
+    up, or the moment of `--until` cannot be reproduced.  4: nothing is wrong, but some entries within the retention are
+    not confirmed.
 
     Example: `matchengine audit --until 14:03 --backup 1403.backup --addresses 127.0.0.1:50051`
 
@@ -102,7 +103,7 @@ def audit(
         print(json_line({"source": source.name, **msgspec.to_builtins(findings), "hashes": hashes, "backup": saved}))
     else:
         print("\n".join(map(printable, [*_lines(source, findings), *(_backup_lines(saved) if saved else ())])))
-    if findings.difference:
+    if findings.has_fault:
         return Exit.FAILED
     if backup and not saved:
         why = "its state is not known" if done.exchange is None else "nothing was executed before it"
@@ -149,6 +150,13 @@ def _lines(source: Source, findings: Findings) -> list[str]:
         f"the state hash {each.value[:_HASH_DIGITS]} at entry {each.entry} is that of {each.owner}"
         for each in findings.hashes
     ] or ["no state hash is confirmed"]
+    if findings.broken_invariant:
+        return [*lines, f"money does not add up, in numbers and units of assets: {findings.broken_invariant}"]
+    if findings.totals and not findings.difference:
+        totals = ", ".join(f"{total} {asset}" for asset, total in findings.totals.items())
+        lines.append(
+            f"movements that add up to the balances and holds: {findings.movements:,}; in all accounts: {totals}"
+        )
     return [*lines, f"first difference: {findings.difference}" if findings.difference else "no difference"]
 
 

@@ -1,14 +1,14 @@
 """Executes the commands of a journal again, range by range, and writes a backup of where it has stopped.
 
 Rules of this file.  An entry is confirmed only if it was executed on a known state, with the results that the journal
-has.  Memory holds the exchange, one snapshot of it, and a few batches.
+has, and its money adds up.  Memory holds the exchange, one snapshot of it, and a few batches.
 """
 
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Sequence
-from contextlib import aclosing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import aclosing, contextmanager
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
@@ -16,7 +16,10 @@ from pathlib import Path
 import msgspec
 
 from matchengine.errors import CorruptionError, NewerVersionError
+from matchengine.exchange.decimals import format_units
+from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.money_audit import InvariantError, MoneyAudit
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.levels import Levels
@@ -52,6 +55,7 @@ class Findings(msgspec.Struct):
     """``ranges`` cover all entries of the journal, and ``hashes`` are those that are equal to the audit's.
 
     ``seeded_batches`` are those of the confirmed ``batches`` in which some fields of reports could not be compared.
+    ``movements`` have added up, and ``totals`` are what all accounts have of each asset where the audit has ended.
     """
 
     ranges: list[Range] = []
@@ -59,6 +63,14 @@ class Findings(msgspec.Struct):
     seeded_batches: int = 0
     hashes: list[StateHash] = []
     difference: Difference | None = None
+    movements: int = 0
+    totals: dict[str, str] = {}
+    broken_invariant: str = ""
+
+    @property
+    def has_fault(self) -> bool:
+        """Whether the audit has stopped at something that is wrong."""
+        return self.difference is not None or bool(self.broken_invariant)
 
     @property
     def is_whole(self) -> bool:
@@ -85,11 +97,23 @@ class Audit:
         self.index = 0
         #: The state behind it, if that is known.
         self.exchange: ExchangeStateMachine | None = _new_exchange()
+        self._money = MoneyAudit(self.exchange.engine.instrument_assets)
         self._source, self._since, self._until, self._on_progress = source, since, until, on_progress
         self._first = 0
 
     async def run(self) -> None:
         """Fill ``findings``.  Then ``exchange`` is the state at ``until``, behind the entry ``index``, or None."""
+        try:
+            await self._run()
+        except InvariantError as error:
+            self.findings.broken_invariant = str(error)
+        if self.findings.has_fault:
+            self.exchange = None
+        if self.index < self._source.end:
+            verdict = RangeVerdict.BEHIND_DIFFERENCE if self.findings.has_fault else RangeVerdict.SKIPPED
+            self.findings.ranges.append(Range(self.index + 1, self._source.end, verdict))
+
+    async def _run(self) -> None:
         source = self._source
         times = {each.entry: each.time for each in source.checkpoints}
         self._first = max((entry for entry, time in times.items() if time < self._since), default=source.dropped)
@@ -99,7 +123,10 @@ class Audit:
         stops = {*times, *(each.entry for each in source.hashes), source.end}
         for stop in sorted(each for each in stops if self._first <= each <= source.end):
             is_late = times.get(stop, 0) >= self._until
-            if not await self._reach(stop) or (self.exchange is None and is_late):
+            is_reached = await self._reach(stop)
+            if self.exchange is not None and self.findings.difference is None:
+                self._compare_balances(self.exchange)
+            if not is_reached or (self.exchange is None and is_late):
                 break
             if not await self._has_hashes(has_checkpoint=stop in times):
                 break
@@ -107,11 +134,6 @@ class Audit:
             # More may have happened between the end of an old journal and ``until``.
             if not source.is_current:
                 self.exchange = None
-        if self.findings.difference is not None:
-            self.exchange = None
-        if self.index < source.end:
-            verdict = RangeVerdict.SKIPPED if self.findings.difference is None else RangeVerdict.BEHIND_DIFFERENCE
-            self.findings.ranges.append(Range(self.index + 1, source.end, verdict))
 
     async def _reach(self, stop: int) -> bool:
         """Give the entries up to ``stop`` a verdict; False if a difference or the time ``until`` comes first."""
@@ -140,16 +162,40 @@ class Audit:
             if self.findings.difference is not None:
                 self._note(entry - 1, RangeVerdict.CONFIRMED)
                 return False
+            if exchange.engine.assets:
+                self._feed_money(kept)
             self.findings.batches += 1
             self.findings.seeded_batches += b"".join(kept.reports) != b"".join(executed.reports)
         return True
+
+    def _feed_money(self, kept: ExecutedBatch) -> None:
+        try:
+            with _at_entry(kept.index):
+                self.findings.movements += self._money.feed(unpack_full_reports(b"".join(kept.reports)))
+        except InvariantError:
+            self._note(kept.index - 1, RangeVerdict.CONFIRMED)
+            raise
+
+    def _compare_balances(self, exchange: ExchangeStateMachine) -> None:
+        engine, totals = exchange.engine, self._money.totals
+        with _at_entry(self.index):
+            self._money.compare(engine.all_balances())
+        self.findings.totals = {each.symbol: format_units(totals[each.number], each.decimals) for each in engine.assets}
+
+    def _begin_at(self, checkpoint: ExchangeStateMachine) -> None:
+        engine = checkpoint.engine
+        balances = [*engine.all_balances()]
+        orders = (order for account in {row[0] for row in balances} for order in engine.open_orders(account))
+        self.exchange, self._money = checkpoint, MoneyAudit(engine.instrument_assets)
+        with _at_entry(self.index):
+            self._money.begin_with(balances, orders)
 
     async def _has_hashes(self, *, has_checkpoint: bool) -> bool:
         """Whether the state has all hashes of this entry.  A checkpoint gives one, or else the state itself."""
         hashes = [each for each in self._source.hashes if each.entry == self.index]
         checkpoint = await self._restored(self.index) if has_checkpoint else None
-        if self.exchange is None:
-            self.exchange = checkpoint
+        if checkpoint is not None and self.exchange is None:
+            self._begin_at(checkpoint)
         elif checkpoint is not None:
             hashes.insert(0, StateHash(self.index, "a checkpoint", checkpoint.state_hash().hex()))
         if self.exchange is None or not hashes:
@@ -186,6 +232,14 @@ class Audit:
                 ranges.append(Range(self.index + 1, until, verdict))
             ranges[-1].last = self.index = until
             self._on_progress(max(until - self._first, 0), self._source.end - self._first)
+
+
+@contextmanager
+def _at_entry(index: int) -> Iterator[None]:
+    try:
+        yield
+    except InvariantError as error:
+        raise InvariantError(f"entry {index}: {error}") from None
 
 
 def _new_exchange() -> ExchangeStateMachine:

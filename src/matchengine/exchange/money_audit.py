@@ -1,0 +1,230 @@
+"""Checks the invariants of money from full reports alone.
+
+Rules of this file.  It shares no arithmetic with the books, and takes none of their sums on trust: balances are added
+up from movements, and holds are computed from what reports say of orders.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final, TypeAlias
+
+from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart
+from matchengine.exchange.movements import movements
+from matchengine.exchange.queries import InstrumentAssets, OpenOrder
+from matchengine.exchange.types import (
+    WHOLE_RATE,
+    AttributeFlag,
+    ExecType,
+    MovementKind,
+    OrdStatus,
+    Side,
+    Trail,
+)
+
+#: account, asset, free, locked, reserved
+BalanceRow: TypeAlias = tuple[int, int, int, int, int]
+
+#: The distance of a trailing stop may be in hundredths of a percent.
+_WHOLE_PRICE: Final = 10_000
+_OPEN: Final = (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED)
+_FROM_OUTSIDE: Final = (MovementKind.DEPOSIT, MovementKind.WITHDRAWAL_POSTED)
+
+
+class InvariantError(Exception):
+    """Money does not add up.  Assets are named by their numbers, and amounts are in their smallest units."""
+
+
+@dataclass(slots=True)
+class _Balance:
+    """``unpriced`` counts the orders whose holds are only known to be at least what ``held`` has for them."""
+
+    total: int = 0
+    reserved: int = 0
+    held: int = 0
+    unpriced: int = 0
+
+
+@dataclass(slots=True)
+class _Order:
+    """``name`` is its account and client id."""
+
+    order_id: int
+    name: tuple[int, int]
+    balance: _Balance
+    hold: int
+    is_priced: bool
+    oco_leg: _Order | None = None
+
+
+class MoneyAudit:
+    """Is fed all full reports of an exchange, from its beginning or from :meth:`begin_with`.
+
+    It raises InvariantError, after which it is of no use, unless all of this holds:
+
+    - In each asset, all accounts together have the deposits less the posted withdrawals.
+    - What is locked is the holds of open orders plus the reserved withdrawals.
+    - Nothing is negative.
+    - The movements add up to the balances, and those of a fill are its price and quantity.
+
+    No report tells the price at which a market buy is held in an auction, or a trailing buy without a limit that was
+    amended or is older than the audit.  While an account has such an order, it may have locked more.
+
+    ``assets`` gives those of an instrument as they were in the batch that is fed.
+    """
+
+    def __init__(self, assets: Callable[[int], InstrumentAssets | None]) -> None:
+        #: What all accounts have together, by asset.
+        self.totals = Counter[int]()
+        self._assets = assets
+        self._balances = defaultdict[tuple[int, int], _Balance](_Balance)
+        self._orders: dict[int, _Order] = {}
+        self._names: dict[tuple[int, int], _Order] = {}
+        self._last_prices: dict[int, int] = {}
+
+    def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder]) -> None:
+        """Take the state of a snapshot, before anything is fed; its holds are checked."""
+        balances = [*balances]
+        for account, asset, free, locked, reserved in balances:
+            self._balances[account, asset] = _Balance(free + locked, reserved)
+            self.totals[asset] += free + locked
+        for each in orders:
+            if assets := self._assets(each.instrument):
+                # The stop price of a trailing buy has only fallen since the hold was made.
+                price = each.price or each.stop_price
+                is_priced = bool(each.price or (price and not each.trail))
+                order = self._order(each, assets, price, is_priced=is_priced)
+                self._add(order, self._orders.get(each.partner))
+        self.compare(balances)
+
+    def feed(self, reports: Iterable[FullReport]) -> int:
+        """Check the reports of the next batch; returns the number of their movements."""
+        made, count = Counter[int](), 0
+        for report in reports:
+            if not report.sequence:
+                continue
+            for row in movements(report):
+                balance = self._balances[row.account, row.asset]
+                balance.total += row.amount
+                balance.reserved += row.reserved
+                (self.totals if row.kind in _FROM_OUTSIDE else made)[row.asset] += row.amount
+                count += 1
+            try:
+                self._check_report(report)
+            except InvariantError as error:
+                raise InvariantError(f"report {report.sequence} of account {report.account}: {error}") from None
+        for asset, amount in made.items():
+            if amount:
+                raise InvariantError(f"asset {asset}: the movements between accounts add up to {amount}, not to 0")
+        return count
+
+    def compare(self, balances: Iterable[BalanceRow]) -> None:
+        """Check all balances of the exchange behind the last batch, so that none has changed without a report."""
+        found = dict.fromkeys(self._balances, (0, 0, 0)) | {row[:2]: row[2:] for row in balances}
+        for (account, asset), (free, locked, reserved) in found.items():
+            self._check_balance(account, asset, free, locked)
+            if reserved != (own := self._balances[account, asset].reserved):
+                raise InvariantError(
+                    f"asset {asset}: account {account} has {reserved} reserved, and its withdrawals add up to {own}"
+                )
+
+    def _check_report(self, report: FullReport) -> None:
+        is_about_order = report.order_id and report.exec_type != ExecType.TRADE_CANCEL
+        if is_about_order and (assets := self._assets(report.instrument)):
+            if not report.balance or report.balance.asset != _paid_with(report.side, assets):
+                raise InvariantError("it lacks the balance that its order pays with")
+            if report.exec_type == ExecType.TRADE:
+                _check_settlement(report, report.settlement, assets)
+            self._follow(report, assets)
+        if report.exec_type == ExecType.TRADE:
+            self._last_prices[report.instrument] = report.last_px
+        if own := report.balance:
+            self._check_balance(report.account, own.asset, own.free, own.locked)
+        if other := report.settlement:
+            self._check_balance(report.account, other.received_asset, other.free, other.locked)
+
+    def _check_balance(self, account: int, asset: int, free: int, locked: int) -> None:
+        own = self._balances[account, asset]
+        if min(free, locked, own.total, own.reserved) < 0:
+            fault = f"nothing may be below 0; its movements leave {own.total}, with {own.reserved} reserved"
+        elif free + locked != own.total:
+            fault = f"its movements add up to {own.total}"
+        elif locked < own.held + own.reserved or (locked > own.held + own.reserved and not own.unpriced):
+            fault = f"its orders hold {own.held} and its withdrawals {own.reserved}"
+        else:
+            return
+        raise InvariantError(f"asset {asset}: account {account} has {free} free and {locked} locked, but {fault}")
+
+    # --- holds -----------------------------------------------------------------------------
+
+    def _follow(self, report: FullReport, assets: InstrumentAssets) -> None:
+        """Replace the order of a report by what it is behind it."""
+        before = self._orders.get(report.order_id)
+        leg = before and before.oco_leg
+        if report.exec_type == ExecType.NEW and report.attributes and report.attributes.oco_leg:
+            leg = self._names.get((report.account, report.attributes.oco_leg))
+        self._remove(before, leg)
+        if report.ord_status in _OPEN:
+            price, is_priced = self._hold_price(report)
+            self._add(order := self._order(report, assets, price, is_priced=is_priced), None)
+            # The other leg holds nothing from this one's trade or trigger on, although its cancel is yet to come.
+            if leg and report.exec_type not in (ExecType.TRADE, ExecType.TRIGGERED):
+                self._add(leg, order)
+
+    def _hold_price(self, report: FullReport) -> tuple[int, bool]:
+        """The price at which a buy is held, and True; or the lowest that it may be."""
+        given = report.attributes
+        if report.price or not report.flags & WAITS or not given:
+            return report.price, bool(report.price)
+        if not given.trail:
+            return given.stop_price, True
+        is_activated = given.flags & AttributeFlag.ACTIVATION
+        mark = given.min_quantity if is_activated else self._last_prices.get(report.instrument, 0)
+        if report.exec_type != ExecType.NEW or not mark:
+            return 1, False
+        distance = (
+            _rounded_up(mark * given.stop_price, _WHOLE_PRICE) if given.trail == Trail.PERCENT else given.stop_price
+        )
+        return mark + distance, True
+
+    def _order(self, each: FullReport | OpenOrder, assets: InstrumentAssets, price: int, *, is_priced: bool) -> _Order:
+        notional = price * assets.quote_per_amount
+        per_lot = notional if assets.is_fee_received else notional + _rounded_up(notional * assets.max_fee, WHOLE_RATE)
+        if each.side == Side.SELL:
+            per_lot, is_priced = assets.base_per_lot, True
+        balance = self._balances[each.account, _paid_with(each.side, assets)]
+        return _Order(each.order_id, (each.account, each.cl_ord_id), balance, each.leaves_qty * per_lot, is_priced)
+
+    def _add(self, order: _Order, leg: _Order | None) -> None:
+        """``leg`` is counted already."""
+        self._orders[order.order_id] = self._names[order.name] = order
+        order.oco_leg = leg
+        if leg:
+            leg.oco_leg = order
+        order.balance.held += max(order.hold - leg.hold, 0) if leg else order.hold
+        order.balance.unpriced += not order.is_priced
+
+    def _remove(self, *legs: _Order | None) -> None:
+        """Take out an order, or both of a pair."""
+        if orders := [order for order in legs if order]:
+            orders[0].balance.held -= max(order.hold for order in orders)
+        for order in orders:
+            del self._orders[order.order_id], self._names[order.name]
+            order.balance.unpriced -= not order.is_priced
+
+
+def _paid_with(side: int, assets: InstrumentAssets) -> int:
+    return assets.quote if side == Side.BUY else assets.base
+
+
+def _check_settlement(fill: FullReport, settled: SettlementPart | None, assets: InstrumentAssets) -> None:
+    base, quote = fill.last_qty * assets.base_per_lot, fill.last_qty * fill.last_px * assets.quote_per_amount
+    due = (quote, base, assets.base) if fill.side == Side.BUY else (base, quote, assets.quote)
+    if not settled or (settled.paid, settled.received, settled.received_asset) != due:
+        raise InvariantError(f"the fill has to pay {due[0]} and receive {due[1]} of asset {due[2]}, but has {settled}")
+
+
+def _rounded_up(dividend: int, divisor: int) -> int:
+    return -(-dividend // divisor)
