@@ -20,12 +20,13 @@ from msgspec.structs import astuple, replace
 
 from matchengine.exchange.bookings import Bookings, movement_report
 from matchengine.exchange.books import Books
+from matchengine.exchange.client_ids import MAX_TEXT_ID
 from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart, unpack_full_report
 from matchengine.exchange.instruments import InstrumentTable, ratios
 from matchengine.exchange.money_codec import Outcome
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets
-from matchengine.exchange.types import ExecType, MovementKind, OrdStatus, Reason, Side, Unit
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, ExecType, MovementKind, OrdStatus, Reason, Side, Unit
 
 #: Their ids are kept for ever, and fit one chunk of a snapshot.
 MAX_BUSTS: Final = 131_071
@@ -93,15 +94,22 @@ def _is_trade(fills: Sequence[FullReport], instruments: InstrumentTable, books: 
     ((exec_type, trade_id, instrument, price, lots),) = terms
     if exec_type != ExecType.TRADE or not 0 < trade_id <= books.totals()[2] or min(price, lots) <= 0:
         return False
-    # The report of every fill has listed its account.
-    if instruments.get(instrument) is None or not all(books.account_sequence(fill.account) for fill in fills):
-        return False
-    if any(fill.movement is not None or not 0 <= (fill.fee or 0) <= price * lots for fill in fills):
+    if instruments.get(instrument) is None or not all(_is_fill(fill, books) for fill in fills):
         return False
     if all(fill.settlement is None for fill in fills):
         return True
     assets = books.assets(instrument)
     return assets is not None and all(_is_settled(fill, assets) for fill in fills)
+
+
+def _is_fill(fill: FullReport, books: Books) -> bool:
+    return (
+        0 < fill.order_id <= books.totals()[1]
+        and books.account_sequence(fill.account) > 0
+        and (fill.fee or 0) <= fill.last_px * fill.last_qty
+        and max(len(fill.text_id), len(fill.orig_text_id)) <= MAX_TEXT_ID
+        and fill.movement is None
+    )
 
 
 def _is_settled(fill: FullReport, assets: InstrumentAssets) -> bool:
@@ -114,10 +122,19 @@ def _is_settled(fill: FullReport, assets: InstrumentAssets) -> bool:
         (fill.balance.asset, settled.paid) == (paid, amounts[paid])
         and (settled.received_asset, settled.received) == (received, amounts[received])
         and abs(settled.fee) <= amounts.get(settled.fee_asset, -1)
+        and all(abs(change) < MAX_AMOUNT_UNITS for change in _changes(fill).values())
     )
 
 
 # --- balances ------------------------------------------------------------------------------
+
+
+def _changes(report: FullReport) -> Counter[int]:
+    """What its account gets of each asset, the fee included."""
+    changes: Counter[int] = Counter()
+    for row in movements(report):
+        changes[row.asset] += row.amount
+    return changes
 
 
 def _opposites(fills: Sequence[FullReport], books: Books) -> Iterator[FullReport]:
@@ -139,7 +156,7 @@ def _opposites(fills: Sequence[FullReport], books: Books) -> Iterator[FullReport
 
 
 def _order_state(fill: FullReport, books: Books) -> dict[str, int]:
-    """What the order has open today, so that the report of a bust does not bring back one that has ended."""
+    """What the order has open, so that the report of a bust does not bring back one that has ended."""
     try:
         now = unpack_full_report(books.order_status(fill.order_id, 0))
     except KeyError:
@@ -154,31 +171,33 @@ def _movement(trade: FullReport, account: int, asset: int, movement: MovementPar
 def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> list[FullReport] | Outcome:
     """The reports, each behind the payments of ``cover`` that it needs; or the refusal if an account is short."""
     plan: list[FullReport] = []
+    # Both by account and asset.
     planned: Counter[tuple[int, int]] = Counter()
+    covered: Counter[tuple[int, int]] = Counter()
 
     def free(account: int, asset: int) -> int:
         return books.balance(account, asset).free + planned[account, asset]
 
+    def pay(payer: int, payee: int, asset: int, amount: int) -> None:
+        for account, change, other in (payer, -amount, payee), (payee, amount, payer):
+            plan.append(_movement(report, account, asset, MovementPart(change, MovementKind.COVER, other)))
+            planned[account, asset] += change
+
     for report in reports:
         account = report.account
-        changes: Counter[int] = Counter()
-        for row in movements(report):
-            changes[row.asset] += row.amount
-        for asset, change in changes.items():
+        for asset, change in _changes(report).items():
             if (missing := -change - free(account, asset)) > 0:
-                if cover is None or cover == account:
-                    return Outcome(
-                        Reason.INSUFFICIENT_FUNDS, report.trade_id, account, asset, -change, free(account, asset)
-                    )
-                if free(cover, asset) < missing:
-                    return Outcome(
-                        Reason.INSUFFICIENT_FUNDS, report.trade_id, cover, asset, missing, free(cover, asset)
-                    )
-                for payer, amount, other in (cover, -missing, account), (account, missing, cover):
-                    plan.append(_movement(report, payer, asset, MovementPart(amount, MovementKind.COVER, other)))
-                    planned[payer, asset] += amount
+                payer, needed = (account, -change) if cover is None or cover == account else (cover, missing)
+                if (available := free(payer, asset)) < needed:
+                    return Outcome(Reason.INSUFFICIENT_FUNDS, report.trade_id, payer, asset, needed, available)
+                pay(payer, account, asset, missing)
+                covered[account, asset] += missing
             planned[account, asset] += change
         plan.append(report)
+    # An account on both sides gets back later what it has given first, and must not keep the cover for that.
+    for (account, asset), amount in covered.items():
+        if cover is not None and (spare := min(amount, free(account, asset))):
+            pay(account, cover, asset, spare)
     return plan
 
 
@@ -186,7 +205,7 @@ def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> 
 
 
 class _Correction(msgspec.Struct, frozen=True):
-    """What a booked fill has added to a position, in the units of the instrument that has the position today."""
+    """What a booked fill has added to a position, in the units of the instrument that has the position since."""
 
     instrument: int
     lots: int

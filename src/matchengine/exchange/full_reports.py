@@ -83,7 +83,7 @@ class BalancePart(msgspec.Struct, frozen=True, gc=False):
 
     def pack(self) -> bytes:
         """Its bytes."""
-        return BALANCE.pack(self.asset, pack_amount(self.free), pack_amount(self.locked))
+        return BALANCE.pack(self.asset, *_unsigned(self.free, self.locked))
 
 
 class SettlementPart(msgspec.Struct, frozen=True, gc=False):
@@ -102,10 +102,8 @@ class SettlementPart(msgspec.Struct, frozen=True, gc=False):
 
     def pack(self) -> bytes:
         """Its bytes."""
-        amounts, balance = (self.paid, self.received, self.fee), (self.free, self.locked)
-        return SETTLEMENT.pack(
-            *map(pack_amount, amounts), self.fee_asset, self.received_asset, *map(pack_amount, balance)
-        )
+        paid, received, free, locked = _unsigned(self.paid, self.received, self.free, self.locked)
+        return SETTLEMENT.pack(paid, received, pack_amount(self.fee), self.fee_asset, self.received_asset, free, locked)
 
 
 class MovementPart(msgspec.Struct, frozen=True, gc=False):
@@ -125,6 +123,10 @@ class MovementPart(msgspec.Struct, frozen=True, gc=False):
         """Its bytes."""
         source = self.source.encode()
         return MOVEMENT.pack(pack_amount(self.amount), self.kind, len(source), self.other_account, self.number, source)
+
+
+def _unsigned(*amounts: int) -> list[bytes]:
+    return [amount.to_bytes(AMOUNT_BYTES, "little") for amount in amounts]
 
 
 def pack_amount(amount: int) -> bytes:
@@ -278,8 +280,8 @@ def _unpack_money(records: bytes | memoryview, at: int, parts: int) -> tuple[Any
         at += BALANCE.size
     if parts & HAS_SETTLEMENT:
         paid, received, fee, fee_asset, asset, free, locked = SETTLEMENT.unpack_from(records, at)
-        paid, received, fee, free, locked = map(unpack_amount, (paid, received, fee, free, locked))
-        settlement = SettlementPart(paid, received, fee, fee_asset, asset, free, locked)
+        paid, received, free, locked = (_number(each, "little") for each in (paid, received, free, locked))
+        settlement = SettlementPart(paid, received, unpack_amount(fee), fee_asset, asset, free, locked)
         at += SETTLEMENT.size
     if parts & HAS_MOVEMENT:
         amount, kind, length, other, number, source = MOVEMENT.unpack_from(records, at)

@@ -313,7 +313,8 @@ class MatchingEngine(EngineQueries):
             bookings = Bookings(self._books, self._time, index)
             outcomes = yield from self._treasury.execute(kind, count, batch[BATCH_HEADER_BYTES:], self._table, bookings)
             if outcomes is not None:
-                self.listings += kind == layout.KIND_INSTRUMENT_ASSETS
+                if kind == layout.KIND_INSTRUMENT_ASSETS:
+                    self.listings += 1
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
                 return outcome
@@ -400,7 +401,7 @@ class MatchingEngine(EngineQueries):
             return listed.number, Reason.NONE
         if len(self._table) == layout.MAX_INSTRUMENTS:
             return 0, Reason.TOO_MANY_INSTRUMENTS
-        named = self._books.assets(listed.number) if self.assets else None
+        named = self._books.assets(listed.number)
         if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
             return 0, Reason.UNITS_DO_NOT_FIT
         # Orders that are in flight still name the old number: they are rejected, and not taken for others.

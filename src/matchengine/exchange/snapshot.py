@@ -7,8 +7,8 @@
     sessions   = u64 last epoch | u32 sessions of gateways
                  | (change that stores one, as in :mod:`matchengine.exchange.layout`)*, by name
     state      = u64 last order id | u64 last trade id | u32 instruments | definition* | sequences | rules | timers
-                 | limits | positions | client ids | instruments' assets | balances | grants | calendars | steps
-                 | unseen | orders of each instrument | waiting stop orders of each instrument | endings
+                 | limits | positions | client ids | instruments' assets | balances | grants | calendars | treasury
+                 | steps | unseen | orders of each instrument | waiting stop orders of each instrument | endings
                  | trailing stops of each instrument
     definition = as in the body of a kind-2 batch
     sequences  = (i64 sequence | i64 last price) of each instrument | u32 accounts | account*
@@ -21,6 +21,9 @@
                  where both are 0; what orders hold follows from the orders
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
     calendars  = see :mod:`matchengine.exchange.calendars`; from format 8 on
+    treasury   = u32 assets | (as in a kind-9 batch | i128 total)* | u32 sources | (name | u64 next number)*
+                 | u32 open withdrawals | request* | u32 remembered | (request | outcome)*, all the oldest first, with
+                 the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
@@ -49,8 +52,8 @@ buys first; their key is the activation price, negated for buys, and ``hidden`` 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
 endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
 3 has neither ``steps`` nor ``unseen``, format 4 has no ``sessions``, and format 7 has no ``recorded``,
-assets, balances, flags, hold prices and sixth sums.  Among the parts of a recorded order, 16 says that it has had fills
-that are not known.
+assets, balances, treasury, flags, hold prices and sixth sums.  Among the parts of a recorded order, 16 says that it has
+had fills that are not known.
 
 The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time, statistics and
 ``recorded``, it does not depend on how commands were batched and stamped.

@@ -77,8 +77,6 @@ class Treasury:
 
         Each asset is conserved, nothing is negative, and exactly the open withdrawals are reserved.
         """
-        if not self.assets.totals:  # TEMPORARY
-            return
         for instrument in instruments.all():
             named = books.assets(instrument.number)
             if named is not None and (
