@@ -429,3 +429,19 @@ def test_changes_of_a_book_are_whole_after_an_interruption_and_a_resync():
         (9, []),
         (20, [("cleared", None), ("added", 8)]),
     ]
+
+
+@pytest.mark.parametrize("at_once", [1, 5])
+def test_no_row_is_lost_when_the_time_of_the_exchange_is_set_back(at_once):
+    fs, rows = SimulatedFileSystem(), []
+    for number, day in enumerate((0, 300, 301, 0, 1), 1):
+        time = MIDNIGHT_NS + day * 86_400 * 10**9
+        rows.append(pb.Trade(trade_id=number, price="1.25", quantity="1", exchange_time=time))
+    for end in range(at_once, 6, at_once):
+        assert ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trade_table(rows[:end]), end) == at_once
+    assert found(fs) == {
+        "2026-09-26-001.parquet": [1],
+        "2026-09-26-002.parquet": [2],
+        "2026-09-26-003.parquet": [3, 4],
+        "2026-09-27-001.parquet": [5],
+    }

@@ -9,6 +9,7 @@ from exchange_tools import instrument_batch
 
 from matchengine.errors import DataDirError, StorageError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
+from matchengine.exchange.layout import KIND_TIME
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.keeper import run_now
 from matchengine.replication.raft.types import Entry, EntryType
@@ -181,3 +182,10 @@ def test_a_snapshot_of_machine_level_0_tells_queries_that_orders_without_a_seque
     journal = Life(tmp_path, upgraded.snapshot(3)).keeper.journal
     *_, page = journal.search(queries.orders, queries.ReportQuery(account=7, sequence=0), queries.Paging(), 3)
     assert (page.rows, page.complete_since) == ([], 3)
+
+
+def test_a_node_starts_again_behind_a_repair_of_time(tmp_path):
+    life = Life(tmp_path).apply(1, later_ns=10**15)
+    life.snapshot(1)
+    life.exchange.apply([Entry(2, 1, EntryType.COMMAND, pack_batch(b"", KIND_TIME), appended_at=5, level=7)])
+    assert Life(tmp_path, life.snapshot(2)).indexes == [1, 2]

@@ -52,6 +52,8 @@ for _name, _place in {
     "cert": "cert:app",
     "access": "access:app",
     "instrument": "instrument:app",
+    "calendar": "calendars:app",
+    "time": "exchange_time:app",
     "account": "account:app",
     "asset": "money:assets",
     "deposit": "money:deposit",

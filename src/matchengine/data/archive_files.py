@@ -117,14 +117,14 @@ class ArchiveFiles:
                 fs.unlink(directory / name)
 
     def add(self, rows: pa.Table, sequence: int) -> int:
-        """Write rows up to a sequence, in order of their times; returns the number of new ones."""
+        """Write rows up to a sequence, in order of their ids; returns the number of new ones."""
         new = _rows_where(rows, pc.greater(rows[self._row_id], self._span.last_id))
         days = [*_days(new)]
         if days:
             self.save()  # no row is without its cluster
-        for day, part in days:
+        for place, (day, part) in enumerate(days, 1):
             # Until the last day is written, the feed has to go on where it did before.
-            self._append(day, part, sequence if day == days[-1][0] else self.sequence)
+            self._append(day, part, sequence if place == len(days) else self.sequence)
         self.sequence = max(self.sequence, sequence)
         self.save()
         return int(new.num_rows)
@@ -166,6 +166,8 @@ class ArchiveFiles:
         return [ArchiveGap(one.sequence, other.after) for one, other in pairwise(spans) if one.sequence < other.after]
 
     def _append(self, day: str, rows: pa.Table, sequence: int) -> None:
+        if day < self._day:
+            self._date_back(day)
         last_id = rows[self._row_id][-1].as_py()
         rows = _fitted(rows, self._schema)
         if self.path is not None and rows.schema != self._schema:
@@ -181,6 +183,15 @@ class ArchiveFiles:
         span = ArchivedSpan(after, max(after, sequence), last_id)
         self._write(path, rows, span)
         self.path, self._day, self._span, self._schema, self._rows = path, day, span, rows.schema, rows.num_rows
+
+    def _date_back(self, day: str) -> None:
+        """The exchange's time has been repaired.  Files of later days get this one, so that names keep their order."""
+        names = [name for name in self._names() if name[1] >= day]
+        self._day, self._number = day, max((int(name[2]) for name in names if name[1] == day), default=0)
+        for name in (name for name in names if name[1] > day):
+            self._number += 1
+            self.path = self._directory / f"{day}-{self._number:03}.parquet"
+            publish(self._fs, self._directory / name[0], self.path)
 
     def _widen_files(self, schema: pa.Schema) -> None:
         """The newest file comes last, so that it tells after a crash that this has to be done again."""
@@ -244,10 +255,10 @@ def _span_of(path: Path, rows: pa.Table) -> ArchivedSpan:
 
 
 def _days(rows: pa.Table) -> Iterator[tuple[str, pa.Table]]:
-    """The rows of each day, in UTC."""
-    days = rows["time"].cast(pa.timestamp("ns")).cast(pa.date32(), safe=False)
-    for day in pc.unique(days):
-        yield day.as_py().isoformat(), _rows_where(rows, pc.equal(days, day))
+    """Each stretch of rows of one day, in UTC."""
+    days = pc.run_end_encode(rows["time"].cast(pa.timestamp("ns")).cast(pa.date32(), safe=False).combine_chunks())
+    for day, (start, end) in zip(days.values, pairwise([0, *days.run_ends.to_pylist()]), strict=True):
+        yield day.as_py().isoformat(), rows.slice(start, end - start)
 
 
 def _rows_where(rows: pa.Table, mask: pa.ChunkedArray) -> pa.Table:

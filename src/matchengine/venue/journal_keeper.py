@@ -201,7 +201,9 @@ class JournalKeeper(Keeper):
             forced = marks[-1].committed
             journal.stand_at(min(forced, state.entry), state.time)
             marks = tuple(each for each in marks if each.entry <= forced)
-        if not self._has_resumed and any(_contradicts(each, state) for each in marks):
+        # Time can be repaired only at a level at which the cluster has an identity, and that tells a foreign journal.
+        may_time_fall = bool(self._cluster_id())
+        if not self._has_resumed and any(_contradicts(each, state, may_time_fall=may_time_fall) for each in marks):
             raise DataDirError(
                 f"{self.directory}: it records another history than the snapshot of entry {state.entry}; {_MOVE_AWAY}"
             )
@@ -222,10 +224,12 @@ def _is_same(mark: _Mark, state: _Mark) -> bool:
     return (mark.time, mark.totals) == (state.time, state.totals)
 
 
-def _contradicts(mark: _Mark, state: _Mark) -> bool:
-    """Whether the two cannot be of one log, in which the exchange's time never falls."""
+def _contradicts(mark: _Mark, state: _Mark, *, may_time_fall: bool) -> bool:
+    """Whether the two cannot be of one log."""
     if mark.entry == state.entry:
         return not _is_same(mark, state)
+    if may_time_fall:
+        return False
     return mark.time > state.time if mark.entry < state.entry else mark.time < state.time
 
 

@@ -13,6 +13,7 @@ from matchengine.replication.sessions import (
     SessionStatus,
     compressed_envelope,
 )
+from matchengine.replication.sessions.envelopes import repair_time_envelope
 from matchengine.replication.sessions.keyed import KEPT_NS, KEY_BYTES, IdempotencyKey, with_key
 
 SECOND = 10**9
@@ -111,3 +112,15 @@ def test_no_request_is_executed_twice(steps):
     snapshot = b"".join(steady.machine.snapshot())
     assert snapshot == b"".join(restarted.machine.snapshot())
     assert sum(request.ljust(KEY_BYTES) in snapshot for request in firsts) <= 3
+
+
+def test_keys_of_a_clock_that_was_ahead_refuse_nothing_after_the_repair():
+    log, ahead = Gateways(), NOON + 10**7 * SECOND
+    log.send(b"forgotten", ahead, at=ahead)
+    first = log.send(b"kept", ahead + 2 * KEPT_NS, at=ahead + 2 * KEPT_NS)
+    assert log.send(b"right", NOON).status is SessionStatus.FORGOTTEN
+    log.put(repair_time_envelope(), NOON)
+    assert (log.machine.time, log.send(b"kept", ahead + 2 * KEPT_NS)) == (NOON, first)
+    for number in (1, 2, 3):
+        now = NOON + 2 * number * KEPT_NS
+        assert log.send(b"%d" % number, now, at=now).status is SessionStatus.OK

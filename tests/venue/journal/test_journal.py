@@ -308,8 +308,8 @@ def test_the_size_is_never_exceeded_and_what_is_kept_begins_at_a_checkpoint(fs):
 def test_entries_stay_for_their_age_and_little_longer(fs):
     batches, journal = history(2, 300), Journal.open(fs, PATH, retention=Retention(max_age_ns=24 * SECOND))
     ages = [time - journal.view.dropped_time for _, time in live(journal, batches) if journal.view.dropped]
-    assert 24 * SECOND < min(ages) <= max(ages) < 34 * SECOND
-    assert len(journal.view.checkpoints) <= 10
+    assert 24 * SECOND < min(ages) <= max(ages) < 40 * SECOND
+    assert len(journal.view.checkpoints) <= 12
 
 
 def test_the_size_holds_without_checkpoints_and_takes_missing_ranges_with_it(fs):

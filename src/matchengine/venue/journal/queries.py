@@ -544,7 +544,8 @@ def _within(view: JournalView, gaps: Iterable[Gap], match: Match) -> list[Gap]:
         gap
         for gap in gaps
         if gap.until >= match.first_index and gap.after < match.last_index
-        if gap.time >= match.first_time and gap.since <= match.last_time
+        # The first condition only saves the work of the second.
+        if gap.time >= match.first_time and _meets(view.period(gap), match)
     ]
     if found and (match.first_order_id or match.first_trade_id):
         first, last = 0, MAX_INT64
@@ -555,6 +556,10 @@ def _within(view: JournalView, gaps: Iterable[Gap], match: Match) -> list[Gap]:
                 last = min(last, each.until)
         found = [gap for gap in found if first <= gap.after < last]
     return found
+
+
+def _meets(period: tuple[int, int], match: Match) -> bool:
+    return period[1] >= match.first_time and period[0] <= match.last_time
 
 
 def _gaps_while_open(view: JournalView, last: Iterable[bytes]) -> list[Gap]:

@@ -1,6 +1,9 @@
 """Which files of a journal go, which are merged, and when it keeps a snapshot.
 
 The oldest kept batches can be executed again only from a checkpoint, so the journal is cut at checkpoints.
+
+Rules of this file.  The exchange's time may be that of a clock that is ahead, and falls when that is repaired.  So ages
+count only from a checkpoint that this time has left behind by a step, and entries are no younger than any later one.
 """
 
 from __future__ import annotations
@@ -43,17 +46,15 @@ class Retention:
         return (
             any(gap.until > entry for gap in view.gaps)
             or written >= max(self.step_bytes, size)
-            or time - since >= self.max_age_ns // _STEPS
+            or abs(time - since) >= self.max_age_ns // _STEPS
         )
 
     def cut(self, view: JournalView, now_ns: int) -> tuple[int, int]:
         """The index up to which the entries go, and the exchange's time at it."""
         stops = [(each.entry, each.time) for each in view.checkpoints]
         by_age = by_size = (view.dropped, view.dropped_time)
-        for index, time in stops:
-            if time >= now_ns - self.max_age_ns:
-                break
-            by_age = (index, time)
+        settled = max((time for _, time in stops if time <= now_ns - self.max_age_ns // _STEPS), default=0)
+        by_age = max((stop for stop in stops if stop[1] < settled - self.max_age_ns), default=by_age)
         excess = view.disk_bytes - self.max_bytes
         # A checkpoint goes with the entry behind it, and a catalog with its last member.
         for index, time, size in merge(

@@ -72,7 +72,15 @@ class JournalView:
 
     def complete_since(self, gaps: Sequence[Gap]) -> int:
         """The time from which on nothing is lacking, or 0 if there are no ``gaps``, which are those that matter."""
-        return max(gap.time for gap in (*self.gaps, *gaps)) + 1 if gaps else 0
+        return max(self.period(gap)[1] for gap in (*self.gaps, *gaps)) + 1 if gaps else 0
+
+    def period(self, gap: Gap) -> tuple[int, int]:
+        """The first and the last time at which the entries of a gap can have happened.
+
+        Those are its own times, unless they are ahead of a later entry's: the exchange's time has been repaired since.
+        """
+        last = min([gap.time, *(part.summary.min_time for part in self.parts if part.summary.after >= gap.until)])
+        return gap.since if gap.since <= last else 0, last
 
     @property
     def disk_bytes(self) -> int:
