@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from matchengine.exchange.client_ids import pack_text
+from matchengine.exchange.codec import Attributes
 from matchengine.exchange.layout import (
     ANSWER_HEADER,
     BATCH_HEADER,
@@ -16,7 +17,6 @@ from matchengine.exchange.layout import (
     KIND_RULES,
     KIND_TEXT_ORDERS,
     REPORT,
-    TERMS,
     VERSION,
 )
 from matchengine.exchange.types import CommandType, ExecType, OrdStatus, OrdType, Reason, Side, TimeInForce
@@ -61,9 +61,9 @@ def new(cl_ord_id, side, quantity, price, *, tif=GTC, kind=LIMIT, instrument=1, 
     return COMMAND.pack(CommandType.NEW, side, how, flags, instrument, account, invalid, cl_ord_id, 0, price, quantity)
 
 
-def terms(*, stop=0, display=0, least=0, end=0, partner=0, trail=0, peg=0, offset=0):
+def terms(*, stop=0, display=0, least=0, end=0, partner=0, trail=0, peg=0, offset=0, flags=0):
     """What the next order has beyond its own fields."""
-    return TERMS.pack(CommandType.TERMS, trail, peg, offset, stop, display, least, end, partner)
+    return Attributes(trail, peg, offset, stop, display, least, end, partner, flags).pack()
 
 
 def market(cl_ord_id, side, quantity, **more):

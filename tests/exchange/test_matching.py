@@ -261,7 +261,7 @@ REJECTED_NEW = [
     (new(1, 0, 5, 100, kind=5), Reason.INVALID_SIDE),
     (new(1, BUY, 5, 100, kind=5, tif=2), Reason.INVALID_ORD_TYPE),
     (new(1, BUY, 5, 0, tif=5), Reason.INVALID_TIME_IN_FORCE),
-    (market(1, BUY, 5, tif=2), Reason.INVALID_TIME_IN_FORCE),
+    (market(1, BUY, 5, tif=2), Reason.NOT_IN_THIS_PHASE),
     (new(1, BUY, 0, 100, kind=1), Reason.PRICE_NOT_ALLOWED),
     (new(1, BUY, 0, 0), Reason.PRICE_ZERO),
     (new(1, BUY, 0, -1), Reason.PRICE_NEGATIVE),

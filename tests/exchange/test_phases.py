@@ -20,9 +20,8 @@ def _table() -> str:
     for phase in sorted(PHASES):
         accepted = PHASES[phase]
         crossing = CROSSING.get(phase, "stay until the next phase")
-        rows.append(
-            f"| {_names([phase])} | {_names(accepted.ord_types)} | {_names(accepted.times_in_force)} | {crossing} |"
-        )
+        times = f"{_names(accepted.times_in_force)} | {_names(accepted.market_times_in_force)}"
+        rows.append(f"| {_names([phase])} | {times} | {crossing} |")
     return "\n".join(rows) + "\n"
 
 

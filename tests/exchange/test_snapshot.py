@@ -36,6 +36,7 @@ from matchengine.exchange.snapshot import (
     ACCOUNT,
     ORDER,
     RULE,
+    order_layout,
 )
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Phase, Rule, TimeInForce
 
@@ -115,9 +116,10 @@ def test_orders_out_of_place_are_refused(build):
     engine = listed(build())
     engine.execute(batch(new(1, BUY, 5, 99), new(2, SELL, 5, 101)), 0)
     content = b"".join(engine.snapshot())
-    bid, ask = ORDER.pack(1, 1, 1, -99, 5, 0), ORDER.pack(2, 2, 1, 101, 5, 0)
+    pack = order_layout(engine.level).pack
+    bid, ask = pack(1, 1, 1, -99, 5, 0, 0), pack(2, 2, 1, 101, 5, 0, 0)
     assert bid + ask in content
-    for crossing in (ask + bid, bid + ORDER.pack(2, 2, 1, 99, 5, 0), bid + ORDER.pack(2, 2, 1, 101, 5, 2**63 - 5)):
+    for crossing in (ask + bid, bid + pack(2, 2, 1, 99, 5, 0, 0), bid + pack(2, 2, 1, 101, 5, 2**63 - 5, 0)):
         with pytest.raises(ValueError, match="snapshot: "):
             _restore(build, content.replace(bid + ask, crossing))
 

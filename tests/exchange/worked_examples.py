@@ -16,6 +16,7 @@ from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, COMMAND, REP
 from matchengine.exchange.types import (
     A_DAY,
     FLOATING,
+    AttributeFlag,
     CommandType,
     ExecType,
     Limit,
@@ -40,9 +41,10 @@ PREVENTION = {
     "cancel both": SelfTrade.CANCEL_BOTH,
     "decrement": SelfTrade.DECREMENT,
 }
-NEW = re.compile(r"(\w+) (buys|sells) (\d+)(?: at (\d+))?(?:, (.*))?$")
+NEW = re.compile(r"(\w+) (buys|sells) (for )?(\d+)(?: at (\d+))?(?:, (.*))?$")
 CHANGE = re.compile(r"(\w+) changes to (\d+)(?: at (\d+))?(?:, (.*))?$")
 MOVE = re.compile(r"(\w+) moves to (\d+)(?:, (.*))?$")
+MOVE_STOP = re.compile(r"(\w+) moves its stop to (\d+)$")
 REDUCE = re.compile(r"(\w+) reduces by (\d+)$")
 CANCEL = re.compile(r"(\w+) cancels(?: (all|all bids|all asks))?$")
 CANCEL_LATER = re.compile(r"(\w+) cancels all in (\d+) minutes$")
@@ -54,7 +56,7 @@ RULE = re.compile(r"rule ([a-z ]+) (?:(\d\d):(\d\d)|(\d+)( minutes)?)$")
 STEP = re.compile(r"steps of (\d+) from (\d+)$")
 PEG = re.compile(r"pegged to the (primary|market|midpoint)(?: ([+-]\d+))?$")
 TRAIL = re.compile(r"trailing (\d+)( percent)?$")
-AMOUNT = re.compile(r"(stop|showing|at least) (\d+)$")
+AMOUNT = re.compile(r"(stop|showing|at least|active from) (\d+)$")
 
 
 class Example(NamedTuple):
@@ -160,6 +162,9 @@ class Market:
         if found := MOVE.match(text):
             name, price, options = found.groups()
             return self._amend(CommandType.REPLACE, name, price, 0, OrderFlag.KEEP_QUANTITY | _flags(options))
+        if found := MOVE_STOP.match(text):
+            kept = OrderFlag.KEEP_PRICE | OrderFlag.KEEP_QUANTITY
+            return terms(stop=int(found[2])) + self._amend(CommandType.REPLACE, found[1], 0, 0, kept)
         if found := REDUCE.match(text):
             return self._amend(CommandType.REDUCE, found[1], 0, found[2])
         if found := CANCEL_LATER.match(text):
@@ -175,7 +180,7 @@ class Market:
         account, cl_ord_id = number_of(name)
         return COMMAND.pack(kind, 0, 0, flags, 0, account, 0, 0, cl_ord_id, int(price or 0), int(quantity or 0))
 
-    def _new(self, name, way, quantity, price, options):
+    def _new(self, name, way, by_amount, quantity, price, options):
         account, cl_ord_id = number_of(name)
         words = options.split(", ") if options else []
         numbers = {found[1]: int(found[2]) for word in words if (found := AMOUNT.match(word))}
@@ -192,12 +197,15 @@ class Market:
         given = {
             "stop": numbers.get("stop", 0),
             "display": numbers.get("showing", 0),
-            "least": numbers.get("at least", 0),
+            "least": numbers.get("at least") or numbers.get("active from", 0),
             "end": end,
             "partner": next((number_of(found[1])[1] for word in words if (found := PARTNER.match(word))), 0),
             "trail": follows,
             "peg": Peg[peg[1].upper()] + FLOATING * ("floating" in words) if peg else 0,
             "offset": int(peg[2] or 0) if peg else 0,
+            "flags": AttributeFlag.TAKE_PROFIT * ("take profit" in words)
+            | AttributeFlag.ACTIVATION * ("active from" in numbers)
+            | AttributeFlag.BY_AMOUNT * bool(by_amount),
         }
         before = terms(**given) if any(given.values()) else b""
         side = BUY if way == "buys" else SELL

@@ -144,7 +144,7 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
 NOT_CHANGED = {
     *(Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.POSITIONS, Rule.AUCTION_TIME),
     *(Rule.CONTINUOUS_AT, Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSING_AUCTION_AT, Rule.CLOSED_AT),
-    *(Rule.MAKER_FEE, Rule.TAKER_FEE, Rule.REFRESH_SEED),
+    *(Rule.MAKER_FEE, Rule.TAKER_FEE, Rule.REFRESH_SEED, Rule.DAY_END, Rule.CALENDAR, Rule.END_DAY),
 }
 
 
@@ -236,6 +236,8 @@ def test_a_misfit_is_put_into_words() -> None:
 def test_the_model_forgets_nothing_of_an_order():
     """A field that is new in the reference would otherwise be lost with every command."""
     made_anew = {"order_id", "instrument", "place"}
+    # These last for one command, or are for instruments with assets, which the model does not have.
+    made_anew |= {"is_immediate", "least", "budget", "is_outrun", "held", "hold_price"}
     # From the quantity on, fields are only for full reports.
     matched_by = Order.__struct_fields__[: Order.__struct_fields__.index("quantity")]
     assert {*matched_by} - made_anew == {*BookOrder.__struct_fields__} - {"turn", "age", "is_top"}

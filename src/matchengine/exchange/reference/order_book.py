@@ -217,6 +217,9 @@ class OrderBook:
         if order.side == BUY and order.is_floating:
             return MAX_INT64  # it would follow the book to any price
         best = self.best(opposite(order.side))
+        # A bid above such a band will be cancelled instead of trading.
+        if order.side == SELL and self.rules[Rule.CANCEL_BEYOND_BAND] and level >= levels.CANCELLED_OUTLIERS:
+            best = min(best, self.band()[1])
         # While orders are collected, the best bid may be far from any price that trades.
         if not self.rules.is_continuous or (not best and order.is_floating):
             return max(order.price, self.last_price)

@@ -133,7 +133,7 @@ class BookModel:
 
     def change(self, state: Book, call: Act) -> Change:
         """What a command does."""
-        if isinstance(call, Expiry) and all(order.expire_time != call.time for order in state.orders):
+        if isinstance(call, Expiry) and not _ends_at(state, call.time):
             return Change(state)
         known = self._changes.get((state, call))
         if known is None:
@@ -141,6 +141,10 @@ class BookModel:
                 self._changes.clear()
             known = self._changes[state, call] = _execute(state, call)
         return known
+
+
+def _ends_at(state: Book, time: int) -> bool:
+    return (Rule.DAY_END, time) in state.rules or any(order.expire_time == time for order in state.orders)
 
 
 def _execute(state: Book, call: Act) -> Change:
