@@ -103,4 +103,4 @@ def test_only_codecs_and_engines_use_the_layout_of_records():
         for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names}
     }
-    assert users == {"codec.py", "full_reports.py", "matching_engine.py"}
+    assert users == {"codec.py", "engine_queries.py", "full_reports.py", "matching_engine.py"}

@@ -102,6 +102,6 @@ AMENDED_MINIMUMS: Final = 7
 #: A REPLACE can change the stop price.
 STOP_AMENDMENTS: Final = 7
 #: The flags of attributes: take-profit triggers, activation prices, and market orders by amount.
-TAKE_PROFIT: Final = 7
+ATTRIBUTE_FLAGS: Final = 7
 #: Market orders take part in auctions.
 MARKET_AUCTIONS: Final = 7

@@ -40,7 +40,7 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
-from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, STOP_AMENDMENTS, TAKE_PROFIT
+from matchengine.exchange.levels import ATTRIBUTE_FLAGS, EVERY_ROUTE_LEVEL, STOP_AMENDMENTS
 from matchengine.exchange.types import FLOATING, AttributeFlag, CommandType, OrderFlag, Reason, TimeInForce, Trail
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
@@ -161,7 +161,7 @@ def _flags(order: pb.NewOrder) -> int:
 def _level_of_attributes(order: pb.NewOrder) -> int:
     """The machine level from which on an order can have its attributes."""
     if _flags(order):
-        return TAKE_PROFIT
+        return ATTRIBUTE_FLAGS
     if order.floating:
         return 3
     return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1

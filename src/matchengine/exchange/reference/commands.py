@@ -107,7 +107,7 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
             attributes = None
         elif level < levels.LINKED_ORDERS:
             attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])
-        elif level < levels.TAKE_PROFIT:
+        elif level < levels.ATTRIBUTE_FLAGS:
             attributes = Attributes(*TERMS.unpack_from(batch, start)[1:])
         else:
             attributes = unpack_attributes(batch, start)
