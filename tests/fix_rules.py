@@ -37,6 +37,7 @@ REQUIRED = {
 #: (type, tag, value): with this value, the message needs one of the tags of each further entry.
 CONDITIONS = {
     ("8", 150, "F"): [(32,), (31,)],
+    ("8", 150, "H"): [(19,)],
     ("8", 150, "D"): [(378,)],
     ("8", 150, "8"): [(103,), (58,)],
     ("8", 59, "6"): [(126, 432)],
@@ -50,12 +51,12 @@ CONDITIONS = {
 GROUPS = {"W": (268, 269), "X": (268, 279), "y": (146, 55)}
 #: The id of a request, which a BusinessMessageReject repeats.
 REQUEST_IDS = {"D": 11, "F": 11, "G": 11, "E": 66, "R": 131, "c": 320, "g": 335, "x": 320, "AD": 568, "AF": 584}
-FLOATS = {6, 12, 14, 31, 32, 38, 44, 99, 110, 111, 132, 133, 134, 135, 151, 211, 270, 271, 330, 331, 332, 333, 561}
+FLOATS = {6, 12, 14, 31, 32, 38, 44, 99, 110, 111, 132, 133, 134, 135, 151, 152, 211, 270, 271, 330, 331, 332, 333, 561}
 FLOATS |= {704, 705, 708, 730, 734}
 FLOAT = re.compile(r"-?(\d+\.?\d*|\.\d+)")
 TIME = re.compile(r"\d{8}-\d\d:\d\d:\d\d(\.(\d{3}){1,4})?")
 #: The values of OrdStatus that each ExecType can have.  Nothing is ever pending here, and 5 is not in FIX 4.4.
-STATUSES = {"0": "0", "4": "4", "5": "012", "8": "01248C", "C": "C", "D": "01", "F": "12", "I": "01248C"}
+STATUSES = {"0": "0", "4": "4", "5": "012", "8": "01248C", "C": "C", "D": "012", "F": "12", "H": "124C", "I": "01248C"}
 OPEN = ("0", "1")
 
 
@@ -119,9 +120,11 @@ class Checker:
         if kind == "0" and self._stop_names.get(report.get(11)) and report.get(97) != "Y":
             self._stops.add(order_id)
         assert order_id not in self._stops or report.get(99), "StopPx is missing"
-        if kind in ("8", "I"):
-            return
         before = self._orders.get(order_id)
+        if kind == "H" and before is not None:
+            assert all(report.get(tag) == before.get(tag) for tag in (39, 14, 151)), "a bust has changed the order"
+        if kind in ("8", "H", "I"):
+            return
         if before is not None:
             assert before.get(39) in OPEN, "the order had ended"
             assert kind != "0", "the order is new again"
@@ -169,4 +172,4 @@ def check_quantities(report):
     if report.get(150) != "8" and status != "8":
         assert bool(number(report, 6)) == bool(traded), "AvgPx does not fit CumQty"
         assert report.get(40) not in ("2", "4") or report.get(44), "Price is missing"
-        assert report.get(40) not in ("3", "4") or report.get(99), "StopPx is missing"
+        assert report.get(40) not in ("3", "4", "J") or report.get(99), "StopPx is missing"

@@ -163,7 +163,7 @@ async def test_h_and_i_orders_end_by_their_time_in_force(desk):
         await at.hear(1)
         await at.sell(3)
         await at.exchange.set_rules("XYZ", phase=pb.PHASE_CONTINUOUS)
-        assert await at.hear(2, (*STATE, 851)) == ["F 1 opening 10 3 7", "C C opening 10 3 0"]
+        assert await at.hear(2, (*STATE, 851)) == ["F 1 opening 10 3 7 1", "C C opening 10 3 0"]
 
 
 async def test_k_in_a_halt_an_order_can_only_be_reduced(desk):
@@ -289,12 +289,12 @@ async def test_a_short_sale_is_a_sale(desk):
 
 async def test_what_is_not_offered_is_refused_by_its_name(desk):
     refused = {
-        "CashOrderQty(152) 500 is not offered": {38: None, 152: 500},
+        "CashOrderQty(152) 500 is only for a new market order": {38: None, 152: 500},
         "Commission(12) 1.5 is not offered": {12: "1.5", 13: 3},
         "EffectiveTime(168)": {168: "20990101-00:00:00"},
         "ExecInst(18) G is not one of": {18: "1 G"},
         "MaxFloor(111) 0 would hide": {111: 0},
-        "OrdType(40) K is not one of 1, 2, 3, 4, P": {40: "K"},
+        "OrdType(40) K is not one of 1, 2, 3, 4, J, P": {40: "K"},
         "OrdType(40) 2 needs a Price(44)": {44: None},
         "PRICE_ZERO": {44: 0},
         "Side(54) 8 is not one of 1, 2, 5, 6": {54: 8},

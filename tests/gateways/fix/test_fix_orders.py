@@ -39,6 +39,8 @@ def test_an_order_without_a_time_in_force_ends_with_the_day():
     ("fields", "expected"),
     [
         ({"t40": "4", "t44": "9", "t99": "8"}, {"ord_type": pb.ORD_TYPE_STOP_LIMIT, "stop_price": "8"}),
+        ({"t40": "J", "t44": "", "t99": "8"}, {"ord_type": pb.ORD_TYPE_STOP, "take_profit": True}),
+        ({"t40": "1", "t38": "0", "t152": "5."}, {"amount": "5", "quantity": ""}),
         ({"t40": "2", "t18": "6"}, {"post_only": True}),
         ({"t40": "2", "t110": "3", "t111": "4"}, {"min_quantity": "3", "display_quantity": "4"}),
         ({"t40": "P", "t18": "a", "t211": "-.5", "t44": "0"}, {"ord_type": pb.ORD_TYPE_STOP, "trail": "0.5"}),
@@ -64,6 +66,8 @@ def test_fields_have_their_meaning(fields, expected):
     "fields",
     [
         {"t40": "2", "t38": ""},
+        {"t40": "1", "t152": "5"},
+        {"t40": "J"},
         {"t40": "2", "t59": "6"},
         {"t40": "2", "t59": "1", "t126": "20270101-12:00:00"},
         {"t40": "2", "t432": "20270101"},

@@ -91,7 +91,7 @@ async def test_a_replacement_that_changes_a_term_is_rejected(market):
         (ICEBERG, {111: "3"}, "MaxFloor(111) 3 is not the order's 2"),
         (ICEBERG, {126: "22000101-11:00:00"}, "ExpireTime(126) 22000101-11:00:00 is not the order's 22000101-10:00:00"),
         (STOP, {40: "2"}, "OrdType(40) 2 is not the order's 4"),
-        (STOP, {99: "119"}, "StopPx(99) 119 is not the order's 120"),
+        (STOP, {40: "J"}, "OrdType(40) J is not the order's 4"),
         (TRAILING, {211: "100"}, "PegOffsetValue(211) 100 is not the order's 150"),
         (TRAILING, {836: "0"}, "PegOffsetType(836) 0 is not the order's 1"),
         (FLOATING, {18: "M"}, "ExecInst(18) M is not the order's R"),

@@ -84,6 +84,25 @@ async def trade(exchange: ccxt.binance, accident, book_stream) -> None:
     assert (await exchange.fetch_ticker("ACME/USD"))["last"] == 101
 
 
+async def spend(exchange: ccxt.binance) -> None:
+    """Balances and fees in a market with assets."""
+    assert (await exchange.fetch_balance())["EUR"] == {"free": 1000, "used": 0, "total": 1000}
+    try:
+        await exchange.create_order("ETH/EUR", "limit", "buy", 11, 100)
+    except ccxt.InsufficientFunds:
+        pass
+    else:
+        raise AssertionError("an order without funds was accepted")
+    bought = await exchange.create_market_buy_order_with_cost("ETH/EUR", 150)
+    assert (bought["filled"], bought["cost"], bought["fee"]) == (1.5, 150, {"currency": "ETH", "cost": 0.0015}), bought
+    await exchange.create_order("ETH/EUR", "limit", "buy", 1, 50)
+    wanted = {"ETH": {"free": 1.4985, "used": 0, "total": 1.4985}, "EUR": {"free": 800, "used": 50, "total": 850}}
+    assert (await exchange.fetch_balance()).items() >= wanted.items()
+    # ccxt keeps these current.  Their events may have come before the answer.
+    while not exchange.balance.get("spot", {}).items() >= wanted.items():
+        await exchange.watch_balance()
+
+
 async def main(base: str, key: str, secret: str) -> None:
     exchange = client(base, key, secret)
 
@@ -107,6 +126,7 @@ async def main(base: str, key: str, secret: str) -> None:
         assert seen["trades"][0]["price"] == 101, seen["trades"]
         assert seen["orders"][0]["symbol"] == "ACME/USD", seen["orders"]
         assert seen["candles"][-1][4] == 101, seen["candles"]
+        await spend(exchange)
     finally:
         await exchange.close()
 

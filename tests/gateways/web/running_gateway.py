@@ -21,7 +21,7 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.keys import issue_key
 from matchengine.gateways.web.signatures import sign
-from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.exchange import SELL, ExchangeClient
 
 SOURCES = Path(__file__).resolve().parents[3] / "src"
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
@@ -117,6 +117,18 @@ async def running_market(directory, nodes=3):
     finally:
         gateway.kill()
         await cluster.stop()
+
+
+async def list_funded_market(seller):
+    """COIN is ETH for EUR; takers pay 0.1 % of what they get.  Account 7 has 1,000 EUR; 2 are offered at 100."""
+    await seller.add_asset("ETH", 8)
+    await seller.add_asset("EUR", 4)
+    await seller.add_instrument("COIN", "0.01", "0.01")
+    await seller.set_assets("COIN", "ETH", "EUR", fee_account=99, fee_mode="received")
+    await seller.set_rules("COIN", taker_fee=1000)
+    await seller.deposit(7, "EUR", "1000")
+    await seller.deposit(seller.account, "ETH", "10")
+    await seller.new_order("COIN", SELL, "2", "100", cl_ord_id="coins")
 
 
 async def kill_leader(cluster):

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from running_gateway import ENVIRONMENT, kill_leader, require_package, running_market
+from running_gateway import ENVIRONMENT, kill_leader, list_funded_market, require_package, running_market
 from tests.docs.page_blocks import run_by
 
 from matchengine.venue.client.exchange import SELL, ExchangeClient
@@ -45,6 +45,8 @@ async def buy_as_the_page_shows(cluster, gateway):
 
 async def trade(directory):
     async with running_market(directory) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
+        async with ExchangeClient(cluster.addresses, account=10) as seller:
+            await list_funded_market(seller)
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]
         calls = [await day.stdout.readline() for day in days]
         if calls == [b"kill the leader\n"] * len(days):

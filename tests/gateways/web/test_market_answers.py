@@ -3,7 +3,7 @@
 import pytest
 
 from matchengine.gateways.web.api_errors import ApiError, rejection
-from matchengine.gateways.web.markets import balances, exchange_info, market_of
+from matchengine.gateways.web.markets import exchange_info, market_of
 from matchengine.gateways.web.stream_names import StreamName, StreamSource, parse_stream
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -37,15 +37,6 @@ def test_filters_are_the_rules_of_the_instrument():
     }  # fmt: skip
     assert filters["LOT_SIZE"] == {"minQty": "10", "maxQty": "92233720368547758070", "stepSize": "10"}
     assert filters["NOTIONAL"]["minNotional"] == "50"
-
-
-def test_balances_are_positions():
-    bought = {"quantity": "3", "bought_amount": "30.5", "sold_amount": "10", "fees": "0.25"}
-    account = pb.AccountResponse(positions=[pb.Position(symbol="ACME", **bought)])
-    assert {row["asset"]: row["free"] for row in balances(account, "USD")} == {
-        "ACME": "3",
-        "USD": "-20.75",
-    }
 
 
 @pytest.mark.parametrize(

@@ -77,12 +77,15 @@ def test_an_amendment_does_not_wait_for_a_journal_that_hangs():
     assert use(amend, gateway, 0, orderId="3", newQty="8")["amendedOrder"]["qty"] == "8"
 
 
-def test_a_new_order_needs_the_journal_only_for_the_commission_of_its_fills():
+def test_a_new_order_needs_the_journal_only_for_a_commission_that_its_answer_lacks():
     resting = Gateway(report("0", "10", "0"))
     assert (use(place, resting, **ORDER)["fills"], resting.steps) == ([], ["new_order"])
     own, others = (report("F", "6", "4", last_px="4.50", last_qty="4", trade_id=1, order_id=each) for each in (3, 2))
     found = use(place, Gateway(report("0", "10", "0"), own, others), **ORDER)
     assert (found["origQty"], found["cummulativeQuoteQty"], "fills" in found) == ("10", "18.00", False)
+    own.fee, own.liquidity = "0.02", pb.LIQUIDITY_TAKER
+    told = Gateway(report("0", "10", "0"), own, others)
+    assert (use(place, told, **ORDER)["fills"][0]["commission"], told.steps) == ("0.02", ["new_order"])
 
 
 def test_the_leader_is_asked_for_what_a_command_has_just_done():

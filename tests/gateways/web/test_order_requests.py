@@ -31,6 +31,7 @@ def order(text, quantity="quantity=10"):
             "type=STOP_LOSS_LIMIT&timeInForce=GTC&stopPrice=9&price=8",
             {"ord_type": pb.ORD_TYPE_STOP_LIMIT, "stop_price": "9", "price": "8"},
         ),
+        ("type=TAKE_PROFIT&trailingDelta=150", {"trail": "1.50%", "take_profit": False}),
         (f"{LIMIT}&icebergQty=3", {"display_quantity": "3"}),
         ("type=LIMIT&timeInForce=GTC&pegPriceType=PRIMARY_PEG", {"peg": pb.PEG_PRIMARY, "price": ""}),
         (f"{LIMIT}&selfTradePreventionMode=EXPIRE_MAKER", {"self_trade": pb.SELF_TRADE_CANCEL_OLDEST}),
@@ -59,7 +60,9 @@ def test_terms_are_translated(text, terms):
 @pytest.mark.parametrize(
     ("text", "code"),
     [
-        ("type=TAKE_PROFIT&stopPrice=9", -1116),
+        ("type=STOP&stopPrice=9", -1116),
+        ("type=TAKE_PROFIT&trailingAmount=1&trailingDelta=5", -1128),
+        (f"{LIMIT}&quoteOrderQty=5", -1106),
         ("type=LIMIT&timeInForce=GTC", -1102),
         ("type=LIMIT&price=1", -1102),
         ("type=LIMIT&price=1&timeInForce=GTX", -1115),

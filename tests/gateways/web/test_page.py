@@ -79,6 +79,7 @@ async def trade_by_hand(page, key):
     await page.click("#send")
     await has(page, "#answer", "filled 5 of 7 at 101.")
     await has(page, "#fills tr", "101.00")
+    await has(page, "#balances tr", "-505.00")
     await has(page, "#bids tr.mine", "101.00")
     await page.click("#orders button")
     await has(page, "#answer", "is cancelled")

@@ -19,7 +19,7 @@ from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_session import SECOND
-from matchengine.gateways.fix.order_terms import FixTerms, fault_in, reported_terms
+from matchengine.gateways.fix.order_terms import FixTerms, reported_terms
 from matchengine.gateways.fix.orders import command_of, id_in, plain_request
 from matchengine.gateways.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.gateways.fix.report_feed import ReportFeed
@@ -101,10 +101,7 @@ class MessageExecutor:
             return True
         known = self._namesakes(request.message.values[41])
         # Of two, only the exchange knows which one has the name.
-        if len(known) != 1 or fault_in(request.terms, known[0]):
-            return False
-        request.order_terms = known[0]
-        return True
+        return len(known) == 1 and not request.fit_to(request.terms, known[0])
 
     async def execute(self, requests: Sequence[FixRequest]) -> None:
         """Execute and answer what :meth:`take_together` has found."""
@@ -112,7 +109,7 @@ class MessageExecutor:
         sent = [request for request in requests if not request.reason]
         for report in await self._submit([each.command for each in sent if each.command]) if sent else ():
             if report.exec_type in _REJECTIONS:
-                sent[report.command].reason = report.reason
+                sent[report.command].reason = reports.reason_in(report)
                 feed.pending.remove(sent[report.command])
         end = await feed.end() if any(request.reason for request in requests) else 0
         is_caught_up = True
@@ -223,8 +220,7 @@ class MessageExecutor:
         # A triggered stop and a fixed peg stand in the book as limit orders, and may be called that.
         if named.get(40) == _LIMIT and not (order.stop_price or order.trail or order.peg):
             del named[40]
-        request.order_terms = terms
-        return fault_in(named, terms)
+        return request.fit_to(named, terms)
 
     async def _answer_again(self, message: Message) -> None:
         """Answer a message that was executed before, unless the client gets its report again."""

@@ -52,6 +52,7 @@ FIELDS: Final = {
     126: TIME,
     141: FLAG,
     146: WHOLE,
+    152: DECIMAL,
     211: DECIMAL,
     263: one_of("0 1 2"),
     264: WHOLE,
@@ -94,7 +95,7 @@ SESSION: Final = {
 _USUAL_GROUPS: Final = {453: RepeatingGroup(448), 386: RepeatingGroup(336)}
 _SYMBOLS: Final = {146: RepeatingGroup(55)}
 #: What an order may have beyond instrument, side and type.
-_TERMS: Final = (1, 18, 38, 44, 59, 99, 110, 111, 126, 211, 432, 835, 836)
+_TERMS: Final = (1, 18, 38, 44, 59, 99, 110, 111, 126, 152, 211, 432, 835, 836)
 
 
 def _request(

@@ -1,7 +1,7 @@
 """The terms of an order as FIX fields, and whether a request to change or cancel it repeats them.
 
-Rules of this file.  A replacement changes only quantity, price and post-only.  Any other term that a request names has
-to be the order's.
+Rules of this file.  A replacement changes only quantity, price, stop price and post-only.  Any other term that a
+request names has to be the order's.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from matchengine.gateways.fix.orders import (
     BASIS_POINTS,
     DECIMALS,
     FIXED,
+    IF_TOUCHED,
     NO_ORDER,
     ORD_TYPES,
     PEGGED,
@@ -85,7 +86,7 @@ def reported_terms(order: AnyReport) -> FixTerms:
         37: str(order.order_id),
         55: order.symbol,
         54: str(order.side),
-        40: _ORD_TYPE_CODES.get(order.ord_type, ""),
+        40: IF_TOUCHED if order.take_profit else _ORD_TYPE_CODES.get(order.ord_type, ""),
         59: TIME_IN_FORCE_CODES.get(order.time_in_force, ""),
         38: order.order_qty,
         44: order.price,
@@ -104,6 +105,11 @@ def reported_terms(order: AnyReport) -> FixTerms:
     if order.post_only:
         terms[18] = f"{POST_ONLY} {terms.get(18, '')}".strip()
     return {tag: value for tag, value in terms.items() if value}
+
+
+def new_stop_price(named: FixTerms, terms: FixTerms) -> str:
+    """The stop price that a request has ``named`` for an order with these ``terms``, if it has another one."""
+    return named[99] if 99 in named and 99 in terms and Decimal(named[99]) != Decimal(terms[99]) else ""
 
 
 def fault_in(named: FixTerms, terms: FixTerms) -> str:

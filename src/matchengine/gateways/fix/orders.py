@@ -47,6 +47,9 @@ TIMES_IN_FORCE: Final = {
 }
 #: OrdType (40): an order whose price follows another one.
 PEGGED: Final = "P"
+#: OrdType (40): market if touched, a take-profit order.  FIX 4.4 has no type for one with a limit, so this is both.
+IF_TOUCHED: Final = "J"
+_MARKET: Final = "1"
 #: ExecInst (18), which may have the first of these beside a peg.
 POST_ONLY: Final = "6"
 PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}
@@ -63,7 +66,7 @@ _INSTRUCTIONS: Final = frozenset({POST_ONLY, TRAILING, *PEGS})
 #: The values that are offered, of fields to which FIX gives more.
 _OFFERED: Final = {
     54: ("Side", [*SIDES]),
-    40: ("OrdType", [*ORD_TYPES, PEGGED]),
+    40: ("OrdType", [*ORD_TYPES, IF_TOUCHED, PEGGED]),
     59: ("TimeInForce", [code for code in TIMES_IN_FORCE if code]),
     121: ("ForexReq", ["N"]),
     423: ("PriceType", ["2"]),
@@ -74,7 +77,6 @@ _OFFERED: Final = {
 _NOT_OFFERED: Final = {
     12: "Commission",
     65: "SymbolSfx",
-    152: "CashOrderQty",
     168: "EffectiveTime",
     192: "OrderQty2",
     210: "MaxShow",
@@ -91,9 +93,9 @@ _NOT_OFFERED: Final = {
     847: "TargetStrategy",
     849: "ParticipationRate",
 }
-DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 211})
+DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 152, 211})
 #: The types of orders that need a field.  In all others, 0 there stands for "none".
-_NEEDED_BY: Final = {44: ("2", "4"), 99: ("3", "4"), 110: (), 211: ()}
+_NEEDED_BY: Final = {44: ("2", "4"), 99: ("3", "4", IF_TOUCHED), 110: (), 152: (), 211: ()}
 _NEVER_ZERO: Final = frozenset({*_NEEDED_BY, 111})
 
 
@@ -211,14 +213,17 @@ def _order(message: Message) -> _Fields:
         "text_id": values[11],
         "symbol": values[55],
         "side": SIDES[values[54]],
-        "quantity": _quantity(message),
         "price": values.get(44, ""),
         "time_in_force": time_in_force,
+        **_size(message),
     }
     if values[40] == PEGGED or values.get(18, POST_ONLY) != POST_ONLY or 211 in values:
         order |= _pegged(message)
     else:
-        order["ord_type"] = ORD_TYPES[values[40]]
+        if values[40] == IF_TOUCHED:
+            order |= {"ord_type": _stop_type(message), "take_profit": True}
+        else:
+            order["ord_type"] = ORD_TYPES[values[40]]
         for tag, name in ((44, "Price"), (99, "StopPx")):
             if tag not in values and values[40] in _NEEDED_BY[tag]:
                 raise ValueError(f"OrdType(40) {values[40]} needs a {name}({tag})")
@@ -259,9 +264,13 @@ def _pegged(message: Message) -> _Fields:
         return {"ord_type": pb.ORD_TYPE_LIMIT, "peg": PEGS[how], "peg_offset": offset, "floating": not is_fixed}
     distance = offset.removeprefix("-")
     return {
-        "ord_type": pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP,
+        "ord_type": _stop_type(message),
         "trail": f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance,
     }
+
+
+def _stop_type(message: Message) -> pb.OrdType:
+    return pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP
 
 
 def _expire_time(message: Message) -> int:
@@ -281,8 +290,8 @@ def _replacement(message: Message) -> _Fields:
         "text_id": values[11],
         # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
         "price": "" if values.get(835) == FIXED else values.get(44, ""),
-        "quantity": _quantity(message),
         "post_only": POST_ONLY in values.get(18, ""),
+        **_size(message),
     }
 
 
@@ -293,9 +302,14 @@ def _mass_cancel(message: Message) -> pb.CancelAll:
     return pb.CancelAll(symbol=message.get(55), side=SIDES.get(message.get(54), pb.SIDE_UNSPECIFIED))
 
 
-def _quantity(message: Message) -> str:
-    quantity = message.values.get(38)
+def _size(message: Message) -> _Fields:
+    """The quantity, or the amount to spend or to raise."""
+    values = message.values
+    if 152 in values:
+        if message.type != "D" or values[40] != _MARKET or not is_zero(message.get(38)):
+            raise ValueError(f"CashOrderQty(152) {values[152]} is only for a new market order without an OrderQty(38)")
+        return {"amount": values[152]}
     # An empty quantity would leave that of the order as it is.
-    if not quantity:
+    if 38 not in values:
         raise ValueError("OrderQty(38) is missing")
-    return quantity
+    return {"quantity": values[38]}

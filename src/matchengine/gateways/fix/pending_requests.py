@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from matchengine.gateways.fix.codec import Message
-from matchengine.gateways.fix.order_terms import FixTerms, terms_of
+from matchengine.gateways.fix.order_terms import FixTerms, fault_in, new_stop_price, terms_of
 from matchengine.gateways.fix.orders import plain_request
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -39,6 +39,19 @@ class FixRequest(msgspec.Struct, eq=False, gc=False):
     def terms(self) -> FixTerms:
         """Those of its order if they are known, or else those that it names."""
         return self.order_terms or terms_of(plain_request(self.message))
+
+    def fit_to(self, named: FixTerms, terms: FixTerms) -> str:
+        """Make this a request about an order with these ``terms``; returns why what it has ``named`` does not fit."""
+        # A stop price that is only repeated stays out of the command: with one, the exchange would take it neither for
+        # a reduction nor for a triggered order.
+        stop_price = new_stop_price(named, terms)
+        terms = terms | {99: stop_price} if stop_price else terms
+        if fault := fault_in(named, terms):
+            return fault
+        self.order_terms = terms
+        if stop_price and self.command is not None:
+            self.command.replace.stop_price = stop_price
+        return ""
 
 
 class PendingRequests:

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from matchengine.errors import ForbiddenError
 from matchengine.gateways.fix import reports
+from matchengine.gateways.fix.busts import read_bust
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.fix_session import FixSession
 from matchengine.gateways.fix.orders import SHORT_SIDES
@@ -153,11 +154,16 @@ class ReportFeed:
             while (request := self._request_of(report, name)) is not None and request.is_held:
                 self._flush(bodies)
                 await self._wait_for(request)
-            self.position += 1
-            # The end of a mass cancellation is reported by its answer.
-            if report.exec_type == reports.MASS_CANCELED:
+            if report.exec_type in reports.NOT_REPORTED:
+                self.position += 1
                 continue
-            body = self._execution_report(report, name, request)
+            if report.exec_type == reports.TRADE_CANCEL:
+                # The position must not count unsent reports while this waits.
+                self._flush(bodies)
+                body = await self._trade_cancel(report)
+            else:
+                body = self._execution_report(report, name, request)
+            self.position += 1
             # PossResend: the client may have heard this from the gateway that had the session before.
             bodies.append(f"97=Y\x01{body}" if self.position <= self._last_known else body)
         self._flush(bodies)
@@ -198,6 +204,12 @@ class ReportFeed:
             elif message.type == "D" and message.values[54] in SHORT_SIDES:
                 report.side = int(message.values[54])
         return reports.execution_report(report, names, self.account)
+
+    async def _trade_cancel(self, bust: AnyReport) -> str:
+        report, canceled = await read_bust(self._reader, bust)
+        if (order := self.orders.find(bust.order_id)) is not None:
+            report.side = order.side  # type: ignore[assignment]
+        return reports.execution_report(report, f"{client_id(report)}\x0119={canceled}", self.account)
 
     def _flush(self, bodies: list[str]) -> None:
         if bodies:

@@ -26,12 +26,14 @@ _CANCEL_REJECT: Final = "9"
 _MASS_CANCEL_REPORT: Final = "r"
 _NEWS: Final = "B"
 
-#: exec_type of a report that is not about one order.
-MASS_CANCELED: Final = "r"
+#: exec_type of the reports that are not about one order: the end of a mass cancellation, which its answer tells, and a
+#: movement of money.
+NOT_REPORTED: Final = frozenset("rM")
 #: ExecType (150).
 NEW: Final = "0"
 _RESTATED: Final = "D"
 _TRADE: Final = "F"
+TRADE_CANCEL: Final = "H"
 _STATUS: Final = "I"
 #: The exchange's code for a stop order that becomes active, which FIX 4.4 does not have.
 _TRIGGERED: Final = "L"
@@ -40,16 +42,26 @@ _REJECTED: Final = "8"
 _LIMIT: Final = pb.ORD_TYPE_LIMIT
 #: ExecRestatementReason (378) of restated and of triggered orders: market option, other.
 _RESTATEMENTS: Final = {_RESTATED: 8, _TRIGGERED: 99}
-#: LastLiquidityInd (851), packed.  FIX 4.4 has no value for an auction.
-_LIQUIDITIES: Final[dict[int, str]] = {pb.LIQUIDITY_MAKER: "851=1\x01", pb.LIQUIDITY_TAKER: "851=2\x01"}
+#: LastLiquidityInd (851), packed.  FIX 4.4 has no value for an auction, in which both sides pay the fee of makers.
+_LIQUIDITIES: Final[dict[int, str]] = {
+    pb.LIQUIDITY_MAKER: "851=1\x01",
+    pb.LIQUIDITY_TAKER: "851=2\x01",
+    pb.LIQUIDITY_AUCTION: "851=1\x01",
+}
 #: CommType (13): an amount, not a rate.
-ABSOLUTE: Final = "3"
+_ABSOLUTE: Final = "3"
 
 #: Reasons of the exchange.
 DUPLICATE: Final = "DUPLICATE_CL_ORD_ID"
 UNKNOWN_ORDER: Final = "UNKNOWN_ORDER"
 #: OrdRejReason (103) and CxlRejReason (102); 99 is any other.
-_ORDER_REASONS: Final = {"UNKNOWN_INSTRUMENT": 1, "INSTRUMENT_DELISTED": 1, "NOT_IN_THIS_PHASE": 2, DUPLICATE: 6}
+_ORDER_REASONS: Final = {
+    "UNKNOWN_INSTRUMENT": 1,
+    "INSTRUMENT_DELISTED": 1,
+    "NOT_IN_THIS_PHASE": 2,
+    "INSUFFICIENT_FUNDS": 3,
+    DUPLICATE: 6,
+}
 _UNKNOWN_STATUS: Final = 5
 _CANCEL_REASONS: Final = {UNKNOWN_ORDER: 1, DUPLICATE: 6}
 _TOO_LATE: Final = 0
@@ -70,15 +82,15 @@ class OutgoingMessage(NamedTuple):
 def execution_report(report: AnyReport, names: str, account: str) -> str:
     """The packed fields for a report of the account's feed.
 
-    ``names`` is the value of ClOrdID and, if there is one, the field OrigClOrdID.
+    ``names`` is the value of ClOrdID and, if there is one, the field OrigClOrdID or ExecRefID.
     """
     # Written as one text, because the gateway makes more of these than of everything else together.
     kind, more = report.exec_type, ""
-    if kind == _TRADE:
+    if kind in (_TRADE, TRADE_CANCEL):
         liquidity = _LIQUIDITIES.get(report.liquidity, "")
         more = f"32={report.last_qty}\x0131={report.last_px}\x01527={report.trade_id}\x01{liquidity}"
         if report.fee:
-            more += f"12={report.fee}\x0113={ABSOLUTE}\x01"
+            more += pack(commission(report))
     elif kind in _RESTATEMENTS:
         kind, more = _RESTATED, f"378={_RESTATEMENTS[kind]}\x01"
     if report.reason:
@@ -88,6 +100,12 @@ def execution_report(report: AnyReport, names: str, account: str) -> str:
         f"{_packed_terms(report)}{more}151={report.leaves_qty}\x0114={report.cum_qty}\x016={report.avg_px or 0}\x01"
         f"60={_time(report.exchange_time)}\x01"
     )
+
+
+def commission(fill: AnyReport) -> Body:
+    """The fee of a fill, if it has one; below 0 it is a rebate."""
+    fields: Body = [(12, fill.fee), (13, _ABSOLUTE), (479, fill.fee_asset)]
+    return [field for field in fields if fill.fee and field[1]]
 
 
 # All reports of a batch have the same time.
@@ -126,7 +144,7 @@ def _state(order: AnyReport) -> Body:
 
 def _as_sent(message: Message) -> Body:
     """The same about an order that the exchange does not have, as a request describes it."""
-    terms = [(tag, message.get(tag)) for tag in (55, 54, 40, 99, 38, 44) if message.get(tag)]
+    terms = [(tag, message.get(tag)) for tag in (55, 54, 40, 99, 38, 152, 44) if message.get(tag)]
     return [*_NOTHING, *terms]
 
 
@@ -141,13 +159,18 @@ def _now() -> str:
     return format_time(time.time_ns())
 
 
+def reason_in(rejection: pb.Report) -> str:
+    """Text (58) for a rejection by the exchange: the name of the reason, and behind a colon its figures, if any."""
+    return f"{rejection.reason}: {rejection.text}" if rejection.text else rejection.reason
+
+
 def rejected_order(message: Message, namesake: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
     """The rejection of a new order.
 
     OrdStatus and quantities belong to a ClOrdID, so they are those of a ``namesake`` (FIX, order state change F.1.b).
     """
     state = _as_sent(message) if namesake is None else _state(namesake)
-    why: Body = [(103, _ORDER_REASONS.get(reason, _OTHER)), (58, reason)]
+    why: Body = [(103, _ORDER_REASONS.get(reason.partition(":")[0], _OTHER)), (58, reason)]
     return _answer(_REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
 
 

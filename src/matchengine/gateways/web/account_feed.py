@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from contextlib import aclosing
+from typing import Any
 
+from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_answers import execution_report
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import AnyReport
 
 #: The only stream.
 EVENTS = "events"
+#: The exec_type of a busted trade.  It leaves the order as it is, and Binance has no execution type for it.
+_TRADE_CANCEL = "H"
 
 
 class AccountFeed(SharedFeed):
@@ -36,6 +42,11 @@ class AccountFeed(SharedFeed):
             async for batch in batches:
                 if batch.gap:
                     self.tell_gap(batch.complete_since)
-                now, reports = now_ms(), (report for report in batch.rows() if report.order_id)
-                self.publish_all(EVENTS, (execution_report(report, self._quote, now) for report in reports))
+                self.publish_all(EVENTS, self._events(batch.rows(), now_ms()))
                 self.advance(batch.sequence)
+
+    def _events(self, reports: Iterable[AnyReport], time_ms: int) -> Iterator[dict[str, Any]]:
+        for report in reports:
+            if report.order_id and report.exec_type != _TRADE_CANCEL:
+                yield execution_report(report, self._quote, time_ms)
+            yield from balance_events(report, time_ms)

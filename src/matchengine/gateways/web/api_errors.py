@@ -56,6 +56,8 @@ _REJECTIONS: Final = {
     "UNKNOWN_ORDER": UNKNOWN_ORDER,
     "DUPLICATE_CL_ORD_ID": (-2010, "Duplicate order sent."),
     "POST_ONLY_WOULD_TRADE": (-2010, "Order would immediately match and take."),
+    "INSUFFICIENT_FUNDS": (-2010, "Account has insufficient balance for requested action."),
+    "NO_LIQUIDITY": (-2010, "Order book liquidity is less than LOT_SIZE filter minimum quantity."),
     "INVALID_CL_ORD_ID": (-1100, "Illegal characters found in parameter 'newClientOrderId'."),
     "INVALID_STOP_PRICE": (-1013, "Stop price is not valid for this order."),
     "INVALID_DISPLAY_QUANTITY": (-1013, "Filter failure: ICEBERG_PARTS"),

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
 
-from matchengine.gateways.web.numbers import ZERO, plain, total
+from matchengine.gateways.web.order_requests import ORDER_TYPES
 from matchengine.v1 import exchange_pb2 as pb
 
 _SEPARATORS: Final = "-/_:"
 #: What an exchange with 64-bit ticks and lots accepts if no rule says less.
 _MOST: Final = 2**63 - 1
-_TYPES: Final = ("LIMIT", "LIMIT_MAKER", "MARKET", "STOP_LOSS", "STOP_LOSS_LIMIT")
 _SELF_TRADES: Final = ("NONE", "EXPIRE_TAKER", "EXPIRE_MAKER", "EXPIRE_BOTH", "DECREMENT")
 #: Clients know fewer phases: orders are matched, collected, or not accepted.
 _STATUSES: Final = {
@@ -36,12 +34,16 @@ class Market(msgspec.Struct, frozen=True):
     quote: str
     tick_size: str
     lot_size: str
+    base_decimals: int
+    quote_decimals: int
 
 
 def market_of(instrument: pb.Instrument, quote: str) -> Market:
-    """The market of an instrument; ``quote`` is the asset of prices, where the symbol does not name one."""
-    base, quote = assets_of(instrument.symbol, quote)
-    return Market(instrument.symbol, base, quote, instrument.tick_size, instrument.lot_size)
+    """The market of an instrument.  One without assets is priced in ``quote``, unless its symbol names another."""
+    symbol, tick, lot, assets = instrument.symbol, instrument.tick_size, instrument.lot_size, instrument.assets
+    if instrument.HasField("assets"):
+        return Market(symbol, assets.base, assets.quote, tick, lot, assets.base_decimals, assets.quote_decimals)
+    return Market(symbol, *assets_of(symbol, quote), tick, lot, _decimals(lot), _decimals(tick))
 
 
 def assets_of(symbol: str, quote: str) -> tuple[str, str]:
@@ -65,22 +67,21 @@ def exchange_info(markets: Iterable[tuple[Market, pb.InstrumentStatusResponse]],
 
 
 def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
-    price_decimals, quantity_decimals = _decimals(market.tick_size), _decimals(market.lot_size)
     return {
         "symbol": market.symbol,
         "status": _STATUSES.get(rules.phase, "BREAK"),
         "baseAsset": market.base,
-        "baseAssetPrecision": quantity_decimals,
+        "baseAssetPrecision": market.base_decimals,
         "quoteAsset": market.quote,
-        "quotePrecision": price_decimals,
-        "quoteAssetPrecision": price_decimals,
-        "baseCommissionPrecision": quantity_decimals,
-        "quoteCommissionPrecision": price_decimals,
-        "orderTypes": _TYPES,
+        "quotePrecision": market.quote_decimals,
+        "quoteAssetPrecision": market.quote_decimals,
+        "baseCommissionPrecision": market.base_decimals,
+        "quoteCommissionPrecision": market.quote_decimals,
+        "orderTypes": ORDER_TYPES,
         "icebergAllowed": True,
         "ocoAllowed": True,
         "otoAllowed": False,
-        "quoteOrderQtyMarketAllowed": False,
+        "quoteOrderQtyMarketAllowed": True,
         "allowTrailingStop": True,
         "cancelReplaceAllowed": True,
         "amendAllowed": True,
@@ -131,17 +132,3 @@ def _largest(step: str) -> str:
 
 def _decimals(step: str) -> int:
     return len(step.partition(".")[2])
-
-
-def balances(account: pb.AccountResponse, quote: str) -> list[dict[str, str]]:
-    """What an account has bought less sold, by asset: the exchange books positions, and knows no deposits.
-
-    For ``quote``, see :func:`market_of`.  What was traded in delisted markets still counts.
-    """
-    found: dict[str, Decimal] = {}
-    for position in account.positions:
-        base, priced_in = assets_of(position.symbol, quote)
-        paid = total(Decimal(position.sold_amount), -Decimal(position.bought_amount), -Decimal(position.fees or 0))
-        found[base] = total(found.get(base, ZERO), Decimal(position.quantity))
-        found[priced_in] = total(found.get(priced_in, ZERO), paid)
-    return [{"asset": asset, "free": plain(value), "locked": "0"} for asset, value in found.items()]

@@ -40,6 +40,7 @@ _EXPIRED: Final = {
     "BEYOND_BAND": "EXPIRED",
     "AMOUNT_OUT_OF_LIMITS": "EXPIRED",
     "AUCTION_REMAINDER": "EXPIRED",
+    "INSUFFICIENT_FUNDS": "EXPIRED",
     "SELF_TRADE_PREVENTED": "EXPIRED_IN_MATCH",
 }
 _OPEN: Final = frozenset(("NEW", "PARTIALLY_FILLED"))
@@ -50,17 +51,15 @@ _EXECUTIONS: Final = {
     "5": "REPLACED",
     "8": "REJECTED",
     "C": "EXPIRED",
-    "D": "TRADE_PREVENTION",
+    "D": "REPLACED",
     "F": "TRADE",
 }
-#: The same for orders that the exchange has ended by itself, by their status.
-_ENDS: Final = {"EXPIRED": "EXPIRED", "EXPIRED_IN_MATCH": "TRADE_PREVENTION"}
 #: Binance's clients take a sum below 0 for one that is not known.
 _UNKNOWN: Final = "-1"
 #: The attributes that a report has from its new order.
 _ATTRIBUTES: Final = (
     "text_id", "ord_type", "time_in_force", "post_only", "self_trade", "stop_price", "display_quantity", "expire_time",
-    "trail",
+    "trail", "take_profit", "activation_price",
 )  # fmt: skip
 
 
@@ -73,9 +72,9 @@ def as_sent(request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: i
     order = pb.Report(entry_time=exchange_time, exchange_time=exchange_time)
     order.MergeFrom(own[-1])
     order.MergeFrom(pb.Report(**{name: getattr(request, name) for name in _ATTRIBUTES}))
-    # Prevented self-trades make an order smaller.
-    last_open = next((report for report in reversed(own) if is_open(report) or report.trade_id), own[0])
-    order.order_qty = _quantity_left(last_open)
+    # The exchange may make an order smaller.  Only a report that ends its remainder does not tell the quantity.
+    sized = (report for report in reversed(own) if is_open(report) or _status(report) == "FILLED")
+    order.order_qty = _quantity_left(next(sized, own[0]))
     if fills := [amount(report.last_px, report.last_qty) for report in own if report.trade_id]:
         order.cum_notional = plain(total(*fills))
     return order
@@ -106,7 +105,13 @@ def _client_id(order: AnyReport) -> str:
 
 def _type(order: AnyReport) -> str:
     kind = _TYPES.get(order.ord_type, "LIMIT")
+    if order.take_profit or order.activation_price:
+        return kind.replace("STOP_LOSS", "TAKE_PROFIT")
     return "LIMIT_MAKER" if kind == "LIMIT" and order.post_only else kind
+
+
+def _stop_price(order: AnyReport) -> str:
+    return order.activation_price or order.stop_price
 
 
 def _time_in_force(order: AnyReport) -> str:
@@ -148,7 +153,7 @@ def _body(order: AnyReport) -> dict[str, Any]:
 
 def _terms(order: AnyReport) -> dict[str, Any]:
     """The fields that only some orders have."""
-    terms: dict[str, Any] = {"stopPrice": order.stop_price, "icebergQty": order.display_quantity}
+    terms: dict[str, Any] = {"stopPrice": _stop_price(order), "icebergQty": order.display_quantity}
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         terms["goodTillDate"] = milliseconds(order.expire_time)
     if order.trail.endswith("%"):
@@ -162,7 +167,7 @@ def queried(order: AnyReport, stop_price: str = "") -> dict[str, Any]:
     """The answer to a query of an order; ``stop_price`` is that to which a trailing stop has moved."""
     return {
         **_body(order),
-        "stopPrice": stop_price or order.stop_price or "0",
+        "stopPrice": _stop_price(order) or stop_price or "0",
         "icebergQty": order.display_quantity or "0",
         "time": milliseconds(order.entry_time),
         "updateTime": milliseconds(order.exchange_time),
@@ -188,7 +193,11 @@ def fills(reports: Iterable[AnyReport], quote: str) -> list[dict[str, Any]]:
 
 
 def _commission(fill: AnyReport, quote: str) -> dict[str, str]:
-    return {"commission": fill.fee or "0", "commissionAsset": assets_of(fill.symbol, quote)[1]}
+    return {"commission": fill.fee or "0", "commissionAsset": _fee_asset(fill, quote)}
+
+
+def _fee_asset(fill: AnyReport, quote: str) -> str:
+    return fill.fee_asset or assets_of(fill.symbol, quote)[1]
 
 
 def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> dict[str, Any]:
@@ -262,6 +271,12 @@ def own_trade(fill: AnyReport, quote: str) -> dict[str, Any]:
     }
 
 
+def _execution(report: AnyReport, status: str) -> str:
+    if report.reason == "SELF_TRADE_PREVENTED":
+        return "TRADE_PREVENTION"
+    return status if status == "EXPIRED" else _EXECUTIONS.get(report.exec_type, "NEW")
+
+
 def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, Any]:
     """The event of the user data stream for a report."""
     status, entry_ms = _status(report), milliseconds(report.entry_time)
@@ -275,11 +290,11 @@ def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, An
         "f": _time_in_force(report),
         "q": _quantity(report),
         "p": report.price or "0",
-        "P": report.stop_price or "0",
+        "P": _stop_price(report) or "0",
         "F": report.display_quantity or "0",
         "g": -1,
         "C": "",
-        "x": _ENDS.get(status) or _EXECUTIONS.get(report.exec_type, "NEW"),
+        "x": _execution(report, status),
         "X": status,
         "r": report.reason or "NONE",
         "i": report.order_id,
@@ -287,7 +302,7 @@ def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, An
         "z": report.cum_qty or "0",
         "L": report.last_px or "0",
         "n": report.fee or "0",
-        "N": assets_of(report.symbol, quote)[1] if report.trade_id else None,
+        "N": _fee_asset(report, quote) if report.trade_id else None,
         "T": milliseconds(report.exchange_time),
         "t": report.trade_id or -1,
         "I": report.index,

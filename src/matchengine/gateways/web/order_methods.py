@@ -1,4 +1,4 @@
-"""Methods for an account: its orders, its fills and its positions.
+"""Methods for an account: its orders, its fills and its balances.
 
 Rules of this file.  A request may be the repetition of one that has been executed, here or at another gateway.  So each
 command has an idempotency key, and answers are made of what the exchange has answered to that key.  What is read before
@@ -19,10 +19,10 @@ from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError, missing, rejection, wrong
+from matchengine.gateways.web.balances import read_balances
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.markets import balances
 from matchengine.gateways.web.numbers import total
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.paging import first_id, read_rows
@@ -60,18 +60,16 @@ async def _execute(gateway: WebGateway, call: Call, step: str, command: pb.Comma
     if not answer.reports:
         raise command if isinstance(command, ApiError) else ApiError(*UNKNOWN_ORDER)
     if (first := answer.reports[0]).exec_type in _REJECTED:
-        raise (
-            rejection(first.reason)
-            if isinstance(command, ApiError)
-            else await _why(gateway, call, command, first.reason)
-        )
+        raise await _why(gateway, call, None if isinstance(command, ApiError) else command, first)
     return answer
 
 
-async def _why(gateway: WebGateway, call: Call, command: pb.Command, reason: str) -> ApiError:
+async def _why(gateway: WebGateway, call: Call, command: pb.Command | None, rejected: pb.Report) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
+    if rejected.text or command is None:
+        return rejection(rejected.reason, rejected.text)
     facts = await read_facts(gateway.reader_of(call), command) if call.wants_figures else RejectionFacts()
-    return rejection(reason, explain_rejection(command, reason, facts))
+    return rejection(rejected.reason, explain_rejection(command, rejected.reason, facts))
 
 
 async def _in_full(
@@ -134,7 +132,8 @@ def _response_type(parameters: Parameters, default: str = "") -> str:
 async def _place(gateway: WebGateway, call: Call, request: pb.NewOrder, response_type: str) -> dict[str, Any]:
     answer = await _execute(gateway, call, "order", call.command(new_order=request))
     order = answers.as_sent(request, answer.reports, answer.exchange_time)
-    return await _placed(gateway, call, answer, order, response_type)
+    body = await _placed(gateway, call, answer, order, response_type)
+    return body if response_type == "ACK" else body | {"origQuoteOrderQty": request.amount or "0"}
 
 
 async def _placed(
@@ -144,8 +143,10 @@ async def _placed(
     body = answers.placed(order, response_type)
     if response_type == "FULL":
         fills = [report for report in answer.reports if report.order_id == order.order_id and report.trade_id]
-        fills = fills and await _in_full(gateway, call, answer, fills)
-        if all(fill.sequence for fill in fills):
+        # A repeated answer, or that of an older node, may lack the fees.
+        if not all(fill.liquidity for fill in fills):
+            fills = await _in_full(gateway, call, answer, fills)
+        if all(fill.liquidity for fill in fills):
             body["fills"] = answers.fills(fills, gateway.settings.quote)
     return body
 
@@ -177,14 +178,14 @@ async def _send_pair(gateway: WebGateway, call: Call, limit: pb.NewOrder, stop: 
     is_taken = older.found and older.cl_ord_id == stop.partner
     answer = await _send(gateway, call, "pair", [] if is_taken else commands)
     if not answer.reports:
-        raise await _why(gateway, call, commands[0], "DUPLICATE_CL_ORD_ID")
+        raise await _why(gateway, call, commands[0], pb.Report(reason="DUPLICATE_CL_ORD_ID"))
     rejected = next((report for report in answer.reports if report.exec_type in _REJECTED), None)
     if rejected is None:
         return answer
     for report in answer.reports:
         if report.exec_type == _ACCEPTED:
             await _take_back(gateway, call, report, rejected.reason)
-    raise await _why(gateway, call, commands[rejected.command], rejected.reason)
+    raise await _why(gateway, call, commands[rejected.command], rejected)
 
 
 async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
@@ -358,11 +359,12 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 
 
 async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
-    """Positions in the place of balances."""
-    found = await gateway.reader_of(call).account_status()
-    rows = balances(found, gateway.settings.quote)
+    """The account with its balances."""
+    reader = gateway.reader_of(call)
+    found = await reader.account_status()
+    rows = await read_balances(reader, found.positions, gateway.settings.quote)
     if call.parameters.optional("omitZeroBalances") == "true":
-        rows = [row for row in rows if Decimal(row["free"])]
+        rows = [row for row in rows if Decimal(row["free"]) or Decimal(row["locked"])]
     return {
         "makerCommission": 0,
         "takerCommission": 0,

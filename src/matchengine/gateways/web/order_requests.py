@@ -51,6 +51,7 @@ class Kind(NamedTuple):
     has_price: bool
     needs_time_in_force: bool
     has_stop: bool
+    takes_profit: bool = False
 
 
 _KINDS: Final = {
@@ -60,6 +61,9 @@ _KINDS: Final = {
     "STOP_LOSS": Kind(pb.ORD_TYPE_STOP, has_price=False, needs_time_in_force=False, has_stop=True),
     "STOP_LOSS_LIMIT": Kind(pb.ORD_TYPE_STOP_LIMIT, has_price=True, needs_time_in_force=True, has_stop=True),
 }
+_KINDS["TAKE_PROFIT"] = _KINDS["STOP_LOSS"]._replace(takes_profit=True)
+_KINDS["TAKE_PROFIT_LIMIT"] = _KINDS["STOP_LOSS_LIMIT"]._replace(takes_profit=True)
+ORDER_TYPES: Final = tuple(_KINDS)
 
 
 def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
@@ -69,12 +73,12 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
         symbol=parameters.text("symbol"),
         side=parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side.")),
         ord_type=kind.ord_type,
-        quantity=_quantity(parameters),
         text_id=parameters.optional("newClientOrderId") or drawn_id,
         post_only=parameters.text("type") == "LIMIT_MAKER",
         display_quantity=parameters.optional("icebergQty"),
         min_quantity=parameters.optional("minQty"),
     )
+    _set_size(order, parameters)
     _set_time_in_force(order, kind, parameters)
     _set_price(order, kind, parameters)
     _set_stop(order, kind, parameters)
@@ -84,10 +88,17 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     return order
 
 
-def _quantity(parameters: Parameters) -> str:
-    if parameters.has("quoteOrderQty"):
-        raise ApiError(-1106, "Parameter 'quoteOrderQty' sent when not required: this exchange needs 'quantity'.")
-    return parameters.text("quantity")
+def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
+    if not parameters.has("quoteOrderQty"):
+        order.quantity = parameters.text("quantity")
+    elif order.ord_type != pb.ORD_TYPE_MARKET:
+        raise _not_for_type("quoteOrderQty", parameters)
+    elif parameters.has("quantity"):
+        raise not_allowed(
+            "quoteOrderQty", wrong("quoteOrderQty", parameters.text("quoteOrderQty"), "is given beside quantity")
+        )
+    else:
+        order.amount = parameters.text("quoteOrderQty")
 
 
 def _set_time_in_force(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
@@ -129,10 +140,15 @@ def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
     sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
     if sent and not kind.has_stop:
         raise _not_for_type(sent[0], parameters)
-    if kind.has_stop and len(sent) != 1:
+    # With STOP_LOSS, Binance begins to trail after a loss.  The exchange does so only after a profit.
+    if kind.takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
+        order.activation_price = parameters.text("stopPrice")
+    elif kind.has_stop and len(sent) != 1:
         text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
-        raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.")
-    order.stop_price = parameters.optional("stopPrice")
+        detail = "only TAKE_PROFIT and TAKE_PROFIT_LIMIT can have a stopPrice at which they begin to trail"
+        raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.", detail=detail if sent else "")
+    elif parameters.has("stopPrice"):
+        order.stop_price, order.take_profit = parameters.text("stopPrice"), kind.takes_profit
     if parameters.has("trailingAmount"):
         order.trail = f"{parameters.decimal('trailingAmount'):f}"
     if points := parameters.number("trailingDelta", 0, low=1, high=10_000):

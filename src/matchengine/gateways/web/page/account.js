@@ -1,4 +1,4 @@
-// Orders and fills of the account whose key the visitor has given.
+// Balances, orders and fills of the account whose key the visitor has given.
 
 import { RequestError, SilenceError, Signer, Socket, noneKept } from "./api.js";
 import { byId, row, timeOf } from "./dom.js";
@@ -64,7 +64,7 @@ export class Account {
   /** Show no orders until those of another account or market are known. */
   clear() {
     this.shown = {};
-    for (const id of ["orders", "fills"]) byId(id).replaceChildren();
+    for (const id of ["balances", "orders", "fills"]) byId(id).replaceChildren();
   }
 
   show(hasKey) {
@@ -125,7 +125,7 @@ export class Account {
 
   // --- lists -------------------------------------------------------------------------------
 
-  /** Read both lists soon, once for many events. */
+  /** Read all lists soon, once for many events. */
   readSoon(pauseMs = PAUSE_MS) {
     if (!this.signer) return;
     this.timer ??= setTimeout(() => {
@@ -138,15 +138,17 @@ export class Account {
     const { signer } = this;
     const { symbol } = this.market;
     if (!signer || !symbol) return;
-    const [orders, fills] = await Promise.all([
+    const [account, orders, fills] = await Promise.all([
+      signer.read("account", { omitZeroBalances: true }),
       signer.read("openOrders", { symbol }),
       signer.read("myTrades", { symbol, limit: FILLS }).catch(noneKept),
-    ]).catch(() => [null, null]);
+    ]).catch(() => []);
     if (!orders) {
       this.readSoon(RETRY_MS);
       return;
     }
     if (signer !== this.signer || symbol !== this.market.symbol) return;
+    this.list("balances", account.balances, ({ asset, free, locked }) => row([asset, free, locked]));
     this.list("orders", orders, (order) => this.order(order));
     this.list("fills", fills.reverse(), fill);
     this.market.book.own = new Set(orders.map((order) => Number(order.price)));
@@ -196,5 +198,5 @@ function fill({ isBuyer, price, qty, time }) {
 function describe({ status, executedQty, cummulativeQuoteQty, origQty }) {
   const mean = Number((cummulativeQuoteQty / executedQty).toPrecision(10));
   const filled = Number(executedQty) ? `filled ${executedQty} of ${origQty} at ${mean}` : "nothing filled yet";
-  return status === "EXPIRED" ? `${filled}; the rest found no counterpart.` : `${filled}.`;
+  return status === "EXPIRED" ? `${filled}; the rest found no counterpart, or no funds.` : `${filled}.`;
 }
