@@ -80,6 +80,8 @@ async def test_a_bust_names_its_fill_and_leaves_the_order_as_it_was(desk, is_awa
             (heard,) = await at.hear(1, (*STATE, 19, 32, 31, 527))
         assert heard == f"H 1 y 9 4 5 {fill.get(17)} 4 50 1"
         assert await at.hear(1) == ["F 2 y 9 9 0"]
+        at.alice.send("AD", (568, "q"), (569, 1))
+        assert (await at.hear(3, (150, 32)))[1:] == ["AE: H 4", "AE: F 5"]
 
 
 async def test_both_sides_of_a_bust_hear_of_it_although_their_orders_have_ended(desk):

@@ -86,7 +86,7 @@ def test_answers_and_events_follow_the_money(tmp_path):
             ]
             order = await trader.ask("order", symbol="COIN", orderId=placed["orderId"])
             assert (order["status"], order["executedQty"]) == ("PARTIALLY_FILLED", "2.00")
-            assert len(await trader.ask("myTrades", symbol="COIN")) == 1
+            assert [row["isBusted"] for row in await trader.ask("myTrades", symbol="COIN")] == [True]
 
     asyncio.run(use())
 

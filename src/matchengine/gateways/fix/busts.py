@@ -10,10 +10,10 @@ from contextlib import aclosing
 from typing import Final
 
 from matchengine.errors import GapError
-from matchengine.gateways.fix.reports import TRADE_CANCEL, exec_id
+from matchengine.gateways.fix.reports import exec_id
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.order_tracker import changes_order, client_id, report_of
 from matchengine.venue.typed_records import AnyReport
 
 _OF_THE_BUST: Final = (
@@ -48,7 +48,7 @@ async def _fill_and_order(reader: ExchangeReader, bust: AnyReport) -> tuple[pb.R
     async with aclosing(reader.pages(reader.past_reports, order_id=bust.order_id, since=fill.exchange_time)) as pages:
         async for page in pages:
             for each in page.reports:
-                if order.sequence < each.sequence < bust.sequence and each.exec_type != TRADE_CANCEL:
+                if order.sequence < each.sequence < bust.sequence and changes_order(each):
                     order = each
     return fill, order
 

@@ -26,7 +26,7 @@ from matchengine.gateways.fix.reports import NEW, OutgoingMessage
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.journal_queries import no_longer_kept
-from matchengine.venue.client.order_tracker import OrderTracker, client_id
+from matchengine.venue.client.order_tracker import OrderTracker, changes_order, client_id
 from matchengine.venue.typed_records import AnyReport
 
 logger = logging.getLogger(__name__)
@@ -154,15 +154,16 @@ class ReportFeed:
             while (request := self._request_of(report, name)) is not None and request.is_held:
                 self._flush(bodies)
                 await self._wait_for(request)
-            if report.exec_type in reports.NOT_REPORTED:
-                self.position += 1
-                continue
-            if report.exec_type == reports.TRADE_CANCEL:
+            if changes_order(report):
+                body = self._execution_report(report, name, request)
+            elif report.exec_type == reports.TRADE_CANCEL:
                 # The position must not count unsent reports while this waits.
                 self._flush(bodies)
                 body = await self._trade_cancel(report)
             else:
-                body = self._execution_report(report, name, request)
+                # The end of a mass cancellation is reported by its answer, and a movement of money not at all.
+                self.position += 1
+                continue
             self.position += 1
             # PossResend: the client may have heard this from the gateway that had the session before.
             bodies.append(f"97=Y\x01{body}" if self.position <= self._last_known else body)

@@ -26,9 +26,6 @@ _CANCEL_REJECT: Final = "9"
 _MASS_CANCEL_REPORT: Final = "r"
 _NEWS: Final = "B"
 
-#: exec_type of the reports that are not about one order: the end of a mass cancellation, which its answer tells, and a
-#: movement of money.
-NOT_REPORTED: Final = frozenset("rM")
 #: ExecType (150).
 NEW: Final = "0"
 _RESTATED: Final = "D"

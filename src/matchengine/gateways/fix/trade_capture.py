@@ -9,7 +9,7 @@ from typing import Final
 from matchengine.errors import GapError
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.orders import SIDES, id_in
-from matchengine.gateways.fix.reports import Body, OutgoingMessage, commission, exec_id, flag, refusal
+from matchengine.gateways.fix.reports import TRADE_CANCEL, Body, OutgoingMessage, commission, exec_id, flag, refusal
 from matchengine.gateways.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
@@ -114,7 +114,8 @@ class TradeCapture:
         """A TradeCaptureReport, with the ids that the ExecutionReport of the fill has."""
         name, when = exec_id(fill), format_time(fill.exchange_time)
         body: Body = [(568, self.request.get(568)), (748, total), (912, flag(is_last)), (571, name)]
-        body += [(150, fill.exec_type), (17, name), (527, fill.trade_id), (880, fill.trade_id), (570, "Y")]
+        body += [(150, TRADE_CANCEL if fill.busted else fill.exec_type), (17, name)]
+        body += [(527, fill.trade_id), (880, fill.trade_id), (570, "Y")]
         body += [(55, fill.symbol), (32, fill.last_qty), (31, fill.last_px), (75, when[:8]), (60, when)]
         body += [(552, 1), (54, fill.side), (37, fill.order_id), (11, client_id(fill)), (1, self._account)]
         return OutgoingMessage(_REPORT, body + commission(fill))

@@ -10,13 +10,12 @@ from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_answers import execution_report
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
+from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport
 
 #: The only stream.
 EVENTS = "events"
-#: The exec_type of a busted trade.  It leaves the order as it is, and Binance has no execution type for it.
-_TRADE_CANCEL = "H"
 
 
 class AccountFeed(SharedFeed):
@@ -47,6 +46,6 @@ class AccountFeed(SharedFeed):
 
     def _events(self, reports: Iterable[AnyReport], time_ms: int) -> Iterator[dict[str, Any]]:
         for report in reports:
-            if report.order_id and report.exec_type != _TRADE_CANCEL:
+            if changes_order(report):
                 yield execution_report(report, self._quote, time_ms)
             yield from balance_events(report, time_ms)

@@ -268,6 +268,7 @@ def own_trade(fill: AnyReport, quote: str) -> dict[str, Any]:
         "isBuyer": fill.side == pb.SIDE_BUY,
         "isMaker": _is_maker(fill),
         "isBestMatch": True,
+        **({"isBusted": True} if fill.busted else {}),
     }
 
 
