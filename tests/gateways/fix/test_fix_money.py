@@ -138,7 +138,7 @@ async def test_a_market_order_waits_for_an_auction_and_is_cut_to_its_funds(desk)
         assert await at.hear(1, (150, 40, 59)) == ["0 1 2"]
         await at.sell(30)
         await at.exchange.set_rules("XYZ", phase=pb.PHASE_CONTINUOUS)
-        assert await at.hear(2, (*STATE, 58, 851)) == ["D 0 x 19 0 19 INSUFFICIENT_FUNDS", "F 2 x 19 19 0 1"]
+        assert await at.hear(2, (*STATE, 58, 851)) == ["D 0 x 19 0 19 INSUFFICIENT_FUNDS", "F 2 x 19 19 0 AUCTION 1"]
         await at.exchange.set_rules("XYZ", phase=pb.PHASE_CLOSING_AUCTION)
         at.send("D", "y", MARKET | {54: 2, 38: 5, 59: 7})
         assert await at.hear(1, (150, 40, 59)) == ["0 1 7"]

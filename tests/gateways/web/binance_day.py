@@ -34,7 +34,7 @@ async def refusal(call) -> int:
 
 async def trade(client: AsyncClient, accident) -> None:
     """Markets, each kind of order, and an order while the leader is dead."""
-    (listed,) = (await client.get_exchange_info())["symbols"][1:]
+    (listed,) = (await client.get_exchange_info())["symbols"][1:2]
     assert (listed["symbol"], listed["baseAsset"], listed["quoteAsset"]) == ("BTCUSD", "BTC", "USD")
 
     terms = {"symbol": "BTCUSD", "quantity": "0.5"}

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from decimal import Decimal
 from typing import Any, Final
 
+from matchengine.errors import RefusedError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import ZERO, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
@@ -23,12 +24,17 @@ async def read_balances(reader: ExchangeReader, positions: Iterable[pb.Position]
 
     For ``quote``, see :func:`markets.market_of`.
     """
-    instruments = (await reader.instruments()).instruments
-    funded = {each.symbol for each in instruments if each.HasField("assets")}
-    found = _traded((each for each in positions if each.symbol not in funded), quote)
+    try:
+        assets = await reader.assets()
+    except RefusedError:  # the node is older than assets, so its cluster has none
+        assets = []
+    owned = {each.symbol: ("0", "0") for each in assets}
+    if assets:
+        funded = {each.symbol for each in (await reader.instruments()).instruments if each.HasField("assets")}
+        positions = [each for each in positions if each.symbol not in funded]
+        owned |= {each.asset: (each.free, each.locked) for each in (await reader.balances()).balances}
     # A position never adds to a true balance: a bot would spend what the account does not have.
-    found |= {each.symbol: ("0", "0") for each in await reader.assets()}
-    found |= {each.asset: (each.free, each.locked) for each in (await reader.balances()).balances}
+    found = _traded(positions, quote) | owned
     return [{"asset": asset, "free": free, "locked": locked} for asset, (free, locked) in found.items()]
 
 
