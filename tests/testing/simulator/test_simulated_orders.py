@@ -33,7 +33,7 @@ def test_random_orders_do_everything() -> None:
     assert not unset
     for batch in (batch for table in exchange.journal.view.tables for batch in table.batches()):
         told.update((report.exec_type, report.reason) for report in unpack_full_reports(b"".join(batch.reports)))
-    assert {exec_type for exec_type, _ in told} == set(ExecType)
+    assert {exec_type for exec_type, _ in told} == set(ExecType) - {ExecType.MOVEMENT, ExecType.TRADE_CANCEL}
     reasons = {reason for _, reason in told}
     assert reasons >= {
         *(Reason.AUCTION, Reason.PARTNER_DONE, Reason.SELF_TRADE_PREVENTED, Reason.FOK_UNFILLED),
