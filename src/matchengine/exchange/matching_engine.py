@@ -600,7 +600,8 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
     yield from books.load_accounts(reader)
     grants = reader.grants()
     reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
-    treasury = reader.treasury()
+    treasury = Treasury()
+    reader.read_treasury(treasury.load)
     yield from books.load_orders(reader)
     reader.finish()
     for place, (account, count) in enumerate(reader.order_counts.items(), 1):

@@ -74,7 +74,6 @@ from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
-from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
@@ -326,12 +325,10 @@ class ExchangeSnapshotReader:
         if self.level >= levels.TRADING_DAYS:
             self.calendars.read(self._reader.take, lambda number: 0 < number <= self._instruments and is_listed(number))
 
-    def treasury(self) -> Treasury:
-        """Assets, funding and busts."""
-        treasury = Treasury()
+    def read_treasury(self, load: Callable[[Callable[[int], bytes], int], None]) -> None:
+        """Let ``load``, which is :meth:`~.treasury.Treasury.load`, read that part."""
         if self.level >= levels.BALANCES:
-            treasury.load(self._reader.take, self.last_trade_id)
-        return treasury
+            load(self._reader.take, self.last_trade_id)
 
     def steps(self) -> Iterator[tuple[int, int, int]]:
         """(instrument, from price, step) of all tick tables, in rising order."""
