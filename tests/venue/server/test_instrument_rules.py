@@ -61,7 +61,7 @@ async def test_rules_are_set_told_and_removed(trading):
         "reference_price": "1.00",
     }  # fmt: skip
     rules["price_steps"] = "0.00:0.05 1.00:0.10"
-    assert {*rules, "phase", "refresh_seed"} == {field.name for field in pb.InstrumentRules.DESCRIPTOR.fields}
+    assert {*rules, "phase", "refresh_seed", "maker_rebate"} == set(pb.InstrumentRules.DESCRIPTOR.fields_by_name)
     async with trading(level=6) as (client, reader):
         await client.set_rules("ACME", **rules, refresh_seed=7)  # this is never told
         status = await reader.instrument_status("ACME")
