@@ -13,7 +13,7 @@ import grpc
 import pytest
 from library_nodes import TIMEOUT_S, TIMING
 
-from matchengine import ExchangeClient, ExchangeReader, RefusedError
+from matchengine import ExchangeClient, ExchangeReader, RefusedError, SessionRefusedError
 from matchengine.cli.main import main as command_line
 from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.grants import LAST_ACCOUNT
@@ -214,6 +214,29 @@ def test_the_command_reports_where_a_revocation_does_not_hold(tmp_path, capsys, 
     assert "trader TOM had none of these accounts" in mistyped
     assert "this cluster has no certificates" in after
     assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]
+
+
+def test_a_funder_moves_money_and_a_trader_only_reads_its_own(certificates, tmp_path):
+    exchange = Exchange(certificates, tmp_path, ["a"])
+
+    async def main():
+        async with exchange.running(), exchange.client("ada") as ada, exchange.client("fay") as fay:
+            await ada.add_asset("USD", 2)
+            await ada.grant("tom", [(7, 7)])
+            await fay.deposit(7, "USD", "5")
+            await ada.deposit(7, "USD", "1")
+            with pytest.raises(RefusedError, match="AddAsset needs the role admin; this is funder fay"):
+                await fay.add_asset("EUR", 2)
+            with pytest.raises(SessionRefusedError, match="Stream needs the role trader; this is funder fay"):
+                await ordered(fay, 1)
+            async with exchange.client("tom", account=7) as tom:
+                with pytest.raises(RefusedError, match="Fund needs the role funder; this is trader tom"):
+                    await tom.deposit(7, "USD", "100")
+            for name in ("tom", "fay"):
+                async with exchange.reader(name, "a", account=7) as reader:
+                    assert [each.free for each in (await reader.balances()).balances] == ["6.00"]
+
+    asyncio.run(main())
 
 
 def has_account(message, seen=()):

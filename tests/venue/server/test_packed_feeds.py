@@ -55,8 +55,12 @@ def reports_in(told):
     return [report for response in told for report in ReportBatch(response).reports]
 
 
-def rows_in(told, fields=ReportRow.__struct_fields__[: ReportRow.__struct_fields__.index("balances")]):
-    """Before ``reports_in``, which makes packed reports typed, and so also compares the messages within them."""
+#: The others are messages, which ``reports_in`` compares.
+PLAIN = [field for field in ReportRow.__struct_fields__ if field not in ("balances", "change")]
+
+
+def rows_in(told, fields=PLAIN):
+    """Before ``reports_in``, which makes packed reports typed."""
     return [attrgetter(*fields)(row) for response in told for row in ReportBatch(response).rows()]
 
 

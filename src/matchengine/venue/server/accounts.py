@@ -83,7 +83,7 @@ def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
 
 def _quote_asset(engine: MatchingEngine, instrument: Instrument) -> Asset | None:
     named = engine.instrument_assets(instrument.number)
-    return named and engine.asset(named.quote)
+    return None if named is None else engine.asset(named.quote)
 
 
 def _wire_position(instrument: Instrument, position: Position, quote: Asset | None) -> pb.Position:

@@ -163,7 +163,7 @@ def parse_fundings(engine: MatchingEngine, fundings: Sequence[pb.Funding]) -> li
 
 
 def _parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest:
-    kind, source, number = funding.kind, funding.source, funding.number
+    kind, source, number = int(funding.kind), funding.source, funding.number
     if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
         raise InvalidArgumentError(f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
     if source or number or kind in _ENDINGS:
@@ -221,14 +221,16 @@ async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
     exchange, trade_id = recorded_exchange_of(node), request.trade_id
     if not 0 < trade_id <= engine_of(node).totals()[2]:
         raise NotFoundError(f"trade_id: there has been no trade {trade_id}")
-    found = exchange and await asyncio.to_thread(exchange.journal.read, queries.parties, trade_id, exchange.index)
-    if found is None or not found.rows:
+    rows: Sequence[bytes] = ()
+    if exchange is not None:
+        rows = (await asyncio.to_thread(exchange.journal.read, queries.parties, trade_id, exchange.index)).rows
+    if not rows:
         raise NotFoundError(
             f"trade_id: the journal of the leader does not keep trade {trade_id}; let a node lead that does, "
             "or correct the balances by transfers"
         )
     cover = request.covering_account if request.HasField("covering_account") else None
-    return money_codec.pack_bust([unpack_full_report(row) for row in found.rows], cover)
+    return money_codec.pack_bust([unpack_full_report(row) for row in rows], cover)
 
 
 def explain_bust(engine: MatchingEngine, request: pb.BustRequest, outcome: Outcome) -> tuple[str, str]:

@@ -135,7 +135,7 @@ def wire_rules(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentR
     rules = pb.InstrumentRules(phase=cast("pb.Phase", engine.rule(instrument.number, Rule.PHASE)))
     # The seed would tell others how large an iceberg is.
     public = (rule for rule in _RULES.fields if rule != Rule.REFRESH_SEED)
-    values = {rule: engine.rule(instrument.number, rule) for rule in public}
+    values: dict[Rule, int] = {rule: engine.rule(instrument.number, rule) for rule in public}
     if values[Rule.MAKER_FEE] < 0:
         rules.maker_rebate = -values.pop(Rule.MAKER_FEE)
     _RULES.fill(rules, values, instrument)

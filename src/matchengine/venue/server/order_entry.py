@@ -208,7 +208,7 @@ class _Batches:
 
     def _fills(self, reply: SessionAnswer) -> Fills | None:
         exchange = recorded_exchange_of(self._node)
-        return exchange and Fills(exchange, reply.value, reply.place)
+        return None if exchange is None else Fills(exchange, reply.value, reply.place)
 
     async def _add_reports(self, response: pb.SubmitResponse, reports: Answer, fills: Fills | None) -> None:
         for data in pieces(reports, REPORTS_AT_ONCE * REPORT_BYTES):

@@ -50,7 +50,7 @@ def add_answer(response: pb.SubmitResponse, reports: bytes, engine: MatchingEngi
 
 def _paid_with(engine: MatchingEngine, instrument: int, side: int) -> Asset | None:
     assets = engine.instrument_assets(instrument)
-    return assets and engine.asset(assets.quote if side == Side.BUY else assets.base)
+    return None if assets is None else engine.asset(assets.quote if side == Side.BUY else assets.base)
 
 
 def require_reports(sequence: int, answer: Answer) -> None:
