@@ -227,7 +227,7 @@ def test_a_funder_moves_money_and_a_trader_only_reads_its_own(certificates, tmp_
             await ada.deposit(7, "USD", "1")
             with pytest.raises(RefusedError, match="AddAsset needs the role admin; this is funder fay"):
                 await fay.add_asset("EUR", 2)
-            with pytest.raises(SessionRefusedError, match="Stream needs the role trader; this is funder fay"):
+            with pytest.raises(SessionRefusedError, match="orders need the role trader; this is funder fay"):
                 await ordered(fay, 1)
             async with exchange.client("tom", account=7) as tom:
                 with pytest.raises(RefusedError, match="Fund needs the role funder; this is trader tom"):

@@ -55,7 +55,9 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _ADMIN: "Batches Checkpoints Checkpoint",
     },
     "matchengine.v1.OrderEntry": {
-        _TRADER: "Submit Stream",
+        _TRADER: "Submit",
+        # Every client with a session keeps this stream open; the service refuses each batch of a funder.
+        _EITHER: "Stream",
         _FUNDER: "Fund Bust",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
         "ChangeGatewaySessions AddAsset SetAssets",

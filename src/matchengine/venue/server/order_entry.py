@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 import grpc
 import msgspec
 
-from matchengine.errors import NotLeaderError
+from matchengine.errors import ForbiddenError, NotLeaderError
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -32,6 +32,8 @@ from matchengine.exchange.layout import KIND_SESSIONS
 from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.money_codec import pack_funding
 from matchengine.exchange.types import ExecType, Listing
+from matchengine.replication.admission.caller import CALLER
+from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import answer
@@ -76,6 +78,8 @@ REPORTS_PER_SLICE: Final = 1024
 _INSTRUMENTS_AT_ONCE: Final = 256
 #: It changes no session of a gateway, and so does nothing.  Its answer differs from that to any orders.
 _OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
+#: How the identity of a funder begins.
+_FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
 
 _NewerRule: TypeAlias = Literal[
     "price_steps", "anonymous", "top_order", "cancel_beyond_band", "static_band", "reference_price"
@@ -104,6 +108,8 @@ class _Batches:
         self._caught_up = _CaughtUp(node)
 
     async def propose(self, request: pb.SubmitRequest) -> PendingOutcome:
+        if CALLER.get().startswith(_FUNDER):
+            raise ForbiddenError(f"orders need the role trader; this is {CALLER.get()}")
         check_numbering(request.session_id, request.sequence, request.acknowledged)
         packed = request.packed
         if not packed:
