@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from implementations import every_build
+from implementations import every_build, restored
 from worked_examples import Market
 
-from matchengine.exchange.levels import LENIENT_CHANGES, NEWEST_LEVEL, REPORTED_ADMISSIONS
+from matchengine.exchange.levels import LENIENT_CHANGES, NEWEST_LEVEL, REPORTED_ADMISSIONS, ROUNDED_UP_TRAILS
 
 
 @pytest.mark.parametrize("levels", [(2, NEWEST_LEVEL), (3, NEWEST_LEVEL), (3, 4, NEWEST_LEVEL)])
@@ -55,3 +55,16 @@ def test_an_order_for_the_close_moves_the_sequence_of_the_book_that_it_joins(bui
     market.execute("A buys 5 at 102, at the close")
     assert market.execute("closing auction begins") == reports
     assert engine.book_sequence(1) == 1 + len(reports)
+
+
+@every_build
+def test_a_distance_that_was_rounded_down_stays_until_the_stop_moves(build):
+    market = Market(build(level=ROUNDED_UP_TRAILS - 1))
+    for command in ("A sells 1 at 199", "B buys 1 at 199", "C sells 5, trailing 1 percent"):
+        market.execute(command)
+    market.engine.raise_level(ROUNDED_UP_TRAILS)
+    market.engine = restored(market.engine)
+    assert market.engine.order(ord("C"), 1).stop_price == 198
+    for command in ("A sells 1 at 250", "B buys 1 at 250"):
+        market.execute(command)
+    assert market.engine.order(ord("C"), 1).stop_price == 247

@@ -214,6 +214,22 @@ def test_an_impossible_stop_price_is_refused(build, stop):
         _restore(build, content.replace(kept, kept[:8] + stop.to_bytes(8, "little", signed=True) + kept[16:]))
 
 
+@pytest.mark.parametrize(
+    "record",
+    [
+        (3, 3, 7, -90, 5, -1, 0),  # its OCO leg is of another account
+        (3, 3, 1, 90, 5, -1, 0),  # or of the other side
+        (3, 3, 1, -90, 5, -1, 6),  # it takes profit, and trails
+        (3, 3, 1, -90, 5, -1, 4),  # not active, and without a distance
+    ],
+)
+@every_build
+def test_an_impossible_stop_is_refused(build, record):
+    pack = order_layout(NEWEST_LEVEL).pack
+    with pytest.raises(ValueError, match="snapshot: "):
+        _restore(build, RULED.replace(pack(3, 3, 1, -90, 5, -1, 0), pack(*record)))
+
+
 @pytest.mark.parametrize("partner", [0, 1, 2, 9])
 @every_build
 def test_an_impossible_partner_is_refused(build, partner):

@@ -286,7 +286,8 @@ class ExchangeSnapshotReader:
             if not is_new or min(limits) < 0 or max(*sums, abs(quote_fees)) > _MAX_SUM:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
-            yield account, instrument, Position(*sums, *limits, quote_fees)
+            numbers = [*sums, *limits, quote_fees]
+            yield account, instrument, Position(*numbers)
 
     def client_ids(self) -> Iterator[bytes]:
         """Blocks of the records of all client ids that are texts."""

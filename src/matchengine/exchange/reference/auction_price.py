@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from itertools import chain
 from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.queries import AuctionResult
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, SELL, opposite, price_key
+from matchengine.exchange.reference.orders import BUY, SELL, Order, opposite, price_key
 from matchengine.exchange.types import MAX_INT64
 
 _NO_AUCTION: Final = AuctionResult(0, 0, 0, 0)
@@ -70,7 +70,8 @@ def _running_sums(
     """The keys of a side's prices that cross the other side, and the quantity of the first 0, 1, 2... of them."""
     displayed, keys, sums = book.sides[side].displayed, [], [0]
     limits = ((key, displayed.at(key)) for key in displayed.ordered_keys())
-    for key, orders in chain([(price_key(side, best), book.sides[side].at_market())], limits):
+    at_market: Iterable[Order] = book.sides[side].at_market()
+    for key, orders in chain([(price_key(side, best), at_market)], limits):
         if key > price_key(side, other):
             break
         keys.append(key)

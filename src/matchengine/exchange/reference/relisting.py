@@ -6,7 +6,7 @@ from collections.abc import Generator
 from fractions import Fraction
 from typing import Final
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.queries import DaySummary, Position
@@ -46,7 +46,7 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
     for (account, instrument), position in state.accounts.positions.items():
         if instrument == old.instrument:
             fields = (exact(value, *how) for value, how in zip(astuple(position)[:-1], _POSITION, strict=True))
-            positions[account, len(state.books) + 1] = Position(*fields, position.quote_fees)
+            positions[account, len(state.books) + 1] = replace(Position(*fields), quote_fees=position.quote_fees)
         else:
             positions[account, instrument] = position
         yield
