@@ -64,8 +64,8 @@ async def is_listed(cluster):
 def compare(addresses, directory, what):
     """The files have what the node knows."""
     with ExchangeReader(addresses, account=MAKER) as reader:
-        trades = data.trades(reader, "ACME")
-        reports = data.executions(reader, all_reports=True)
+        trades = data.trades(reader, "ACME").drop_columns("busted")
+        reports = data.executions(reader, all_reports=True).drop_columns("busted")
         depth = reader.depth("ACME")
     assert trades.num_rows > 20 and depth.bids
     places = ("trades/ACME", f"reports/{MAKER}", "books/ACME") if what else ("all/trades", "all/reports", "all/books")
@@ -145,7 +145,7 @@ def test_gaps_and_a_restore_are_never_silent(tmp_path):
         trade(20)
         for line in lines * 2:
             done = exchange.call(line)
-            assert (done.code, done.err.count("has a gap")) == (1, 3), done.err
+            assert (done.code, done.err.count("has a gap")) == (1, 4), done.err
         done = exchange.call(f"{lines[0]} --allow-gaps")
         assert done.code == 0 and "no longer kept, complete since" in done.err
         assert prices() == [[20]] * 2

@@ -20,6 +20,7 @@ from matchengine.export.postgres_tables import PositionMovedError, PostgresTable
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.drop_copy import LogEntries
+from money_story import RICH, tell_story
 from postgres_server import GUARDED, postgres_server, query
 
 pytestmark = pytest.mark.integration
@@ -180,9 +181,9 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
     query(url, "ALTER TABLE matchengine.trades DROP CONSTRAINT none")
     must(export(market, url))
     assert_equal_to_journal(market, url)
-    query(url, "UPDATE matchengine.export_position SET schema_version = 2")
+    query(url, "UPDATE matchengine.export_position SET schema_version = 3")
     done = export(market, url)
-    assert done.code == 3 and "has schema version 2, but this matchengine writes version 1" in done.err
+    assert done.code == 3 and "has schema version 3, but this matchengine writes version 2" in done.err
 
 
 @pytest.mark.long
@@ -313,3 +314,32 @@ def test_each_row_arrives_once_through_kills_and_with_two_exporters(exchange, se
     assert [process.wait() for process in both] == [0, 0]
     assert_equal_to_journal(exchange, url)
     assert "waiting for the database" in (exchange.directory / "log").read_text()
+
+
+@pytest.mark.long
+def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
+    trade(exchange, 5)
+    must(export(exchange, url))
+    for back in (
+        "DROP TABLE matchengine.movements",
+        "ALTER TABLE matchengine.executions DROP fee_asset, DROP busted",
+        "ALTER TABLE matchengine.trades DROP busted",
+        "UPDATE matchengine.export_position SET schema_version = 1",
+    ):
+        query(url, back)
+    tell_story(exchange.address)
+    written = must(export(exchange, url)).last
+    assert_equal_to_journal(exchange, url)
+    with ExchangeReader(exchange.address) as reader:
+        assert written["movements"] == len(reader.past_movements(all_accounts=True).movements)
+        free = {(each.account, each.asset, each.free) for each in reader.all_balances()}
+    sums = "account, asset, (sum(amount) - coalesce(sum(reserved), 0))::text"
+    assert set(query(url, f"SELECT {sums} FROM matchengine.movements GROUP BY 1, 2")) == free
+    assert query(url, "SELECT max(amount) FROM matchengine.movements") == [(Decimal(RICH),)]
+    assert query(url, "SELECT trade_id FROM matchengine.trades WHERE busted") == [(3,)]
+    columns = "trade_id, fee, fee_asset, liquidity, busted"
+    assert query(url, f"SELECT {columns} FROM matchengine.executions WHERE side = 'buy' ORDER BY 1") == [
+        (1, None, None, "taker", False),
+        (2, Decimal("0.20"), "USD", "taker", False),
+        (3, Decimal("0.10"), "USD", "taker", True),
+    ]

@@ -267,6 +267,25 @@ def test_a_peer_without_a_journal_is_waited_for(play, monkeypatch, caplog):
     play(scenario)
 
 
+def test_a_range_is_not_lost_while_a_peer_has_yet_to_execute_it(play, monkeypatch, caplog):
+    async def behind(_node, _keeper):
+        return pb.JournalStatus(is_on_disk=True)
+
+    async def scenario(venue):
+        await venue.start("a")
+        await venue.trade()
+        await venue.snapshot()
+        with monkeypatch.context() as lagging:
+            lagging.setattr(journal_upkeep, "status_of", behind)
+            await venue.join("b")
+            node = venue.nodes["b"]
+            await until(lambda: "a: it has yet to execute these entries" in caplog.text)
+            assert journal_upkeep._status(node, node.machine.inner.keeper).is_repairing
+        await venue.has_everything("b")
+
+    play(scenario)
+
+
 def test_a_disk_that_is_smaller_than_the_retention_is_told_at_the_start(play, caplog):
     async def scenario(venue):
         await venue.start("a", retention=Retention(max_bytes=2**60))

@@ -25,6 +25,7 @@ from matchengine.venue.journal.records import ExecutedBatch
 UNREAD_BYTES: Final = 4 * 2**20
 #: Why a node of an earlier release cannot be read.
 NO_JOURNAL: Final = "it has no journal; upgrade it"
+_IS_BEHIND: Final = "it has yet to execute these entries"
 #: How long a node may take for each response.
 _RESPONSE_S: Final = 30.0
 #: What a batch takes beside its records.
@@ -60,6 +61,8 @@ class JournalRepair:
                 statuses.append(await stub.Status(pb.JournalStatusRequest(), timeout=_RESPONSE_S))
                 for gap in self._journal.view.missing:
                     await self._copy(stub, gap.after, min(gap.until, statuses[-1].index))
+                if any(gap.until > statuses[-1].index for gap in self._journal.view.missing):
+                    failures[name] = _IS_BEHIND
             except grpc.aio.AioRpcError as error:
                 is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
                 failures[name] = NO_JOURNAL if is_older else failure_text("it", error)
@@ -68,9 +71,7 @@ class JournalRepair:
         view = self._journal.view
         if view.missing and view.missing == before and not failures and first_entry is not None:
             oldest, dropped = view.missing[0], min((each.dropped for each in statuses), default=0)
-            # A node that is behind may still execute these entries.
-            is_asked = all(each.index >= oldest.until for each in statuses)
-            if is_asked and oldest.after == view.dropped and oldest.until <= max(first_entry, dropped):
+            if oldest.after == view.dropped and oldest.until <= max(first_entry, dropped):
                 await self._write(partial(self._journal.drop, oldest.until, oldest.time))
         return failures
 
