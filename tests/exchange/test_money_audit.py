@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.money_audit import InvariantError, MoneyAudit
+from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
-from matchengine.exchange.types import MovementKind, OrdType, Trail
+from matchengine.exchange.types import ExecType, MovementKind, OrdType, TimeInForce, Trail
 
 
 def new_engine():
@@ -87,7 +87,7 @@ def audited(step=None, place=0, change=None):
     ],
 )
 def test_it_finds_a_report_that_does_not_add_up(step, place, change, said):
-    with pytest.raises(InvariantError, match=said):
+    with pytest.raises(ImbalanceError, match=said):
         audited(step, place, change)
 
 
@@ -100,5 +100,15 @@ def test_it_finds_a_balance_that_has_changed_without_a_report():
         ([*balances, (77, USD, 1, 0, 0)], "account 77 has 1 free"),
         ([(*row[:4], 0) for row in balances], "account 2 has 0 reserved, and its withdrawals add up to 7"),
     ):
-        with pytest.raises(InvariantError, match=said):
+        with pytest.raises(ImbalanceError, match=said):
             audit.compare(other)
+
+
+def test_an_order_may_expire_in_the_batch_that_names_its_assets():
+    engine = new_engine()
+    audit = MoneyAudit(engine.instrument_assets)
+    for command in (*SETUP[:4], batch(terms(end=5 * 10**9), new(1, BUY, 1, 1, tif=TimeInForce.GTD))):
+        audit.feed(executed(engine, command, 1))
+    reports = executed(engine, batch(), 9) + executed(engine, SETUP[4], 9)
+    assert [report.exec_type for report in reports] == [ExecType.EXPIRED] and engine.instrument_assets(1)
+    assert audit.feed(reports) == 0

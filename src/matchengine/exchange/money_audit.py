@@ -33,7 +33,7 @@ _OPEN: Final = (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED)
 _FROM_OUTSIDE: Final = (MovementKind.DEPOSIT, MovementKind.WITHDRAWAL_POSTED)
 
 
-class InvariantError(Exception):
+class ImbalanceError(Exception):
     """Money does not add up.  Assets are named by their numbers, and amounts are in their smallest units."""
 
 
@@ -53,6 +53,7 @@ class _Order:
 
     order_id: int
     name: tuple[int, int]
+    assets: InstrumentAssets
     balance: _Balance
     hold: int
     is_priced: bool
@@ -62,7 +63,7 @@ class _Order:
 class MoneyAudit:
     """Is fed all full reports of an exchange, from its beginning or from :meth:`begin_with`.
 
-    It raises InvariantError, after which it is of no use, unless all of this holds:
+    It raises ImbalanceError, after which it is of no use, unless all of this holds:
 
     - In each asset, all accounts together have the deposits less the posted withdrawals.
     - What is locked is the holds of open orders plus the reserved withdrawals.
@@ -72,7 +73,7 @@ class MoneyAudit:
     No report tells the price at which a market buy is held in an auction, or a trailing buy without a limit that was
     amended or is older than the audit.  While an account has such an order, it may have locked more.
 
-    ``assets`` gives those of an instrument as they were in the batch that is fed.
+    ``assets`` gives those of an instrument as they are behind the batch that is fed.
     """
 
     def __init__(self, assets: Callable[[int], InstrumentAssets | None]) -> None:
@@ -113,11 +114,11 @@ class MoneyAudit:
                 count += 1
             try:
                 self._check_report(report)
-            except InvariantError as error:
-                raise InvariantError(f"report {report.sequence} of account {report.account}: {error}") from None
+            except ImbalanceError as error:
+                raise ImbalanceError(f"report {report.sequence} of account {report.account}: {error}") from None
         for asset, amount in made.items():
             if amount:
-                raise InvariantError(f"asset {asset}: the movements between accounts add up to {amount}, not to 0")
+                raise ImbalanceError(f"asset {asset}: the movements between accounts add up to {amount}, not to 0")
         return count
 
     def compare(self, balances: Iterable[BalanceRow]) -> None:
@@ -126,15 +127,14 @@ class MoneyAudit:
         for (account, asset), (free, locked, reserved) in found.items():
             self._check_balance(account, asset, free, locked)
             if reserved != (own := self._balances[account, asset].reserved):
-                raise InvariantError(
+                raise ImbalanceError(
                     f"asset {asset}: account {account} has {reserved} reserved, and its withdrawals add up to {own}"
                 )
 
     def _check_report(self, report: FullReport) -> None:
-        is_about_order = report.order_id and report.exec_type != ExecType.TRADE_CANCEL
-        if is_about_order and (assets := self._assets(report.instrument)):
+        if assets := self._assets_of(report):
             if not report.balance or report.balance.asset != _paid_with(report.side, assets):
-                raise InvariantError("it lacks the balance that its order pays with")
+                raise ImbalanceError("it lacks the balance that its order pays with")
             if report.exec_type == ExecType.TRADE:
                 _check_settlement(report, report.settlement, assets)
             self._follow(report, assets)
@@ -144,6 +144,14 @@ class MoneyAudit:
             self._check_balance(report.account, own.asset, own.free, own.locked)
         if other := report.settlement:
             self._check_balance(report.account, other.received_asset, other.free, other.locked)
+
+    def _assets_of(self, report: FullReport) -> InstrumentAssets | None:
+        """Those of the order whose state it tells.  Time may end an order just before its batch names other ones."""
+        if not report.order_id or report.exec_type == ExecType.TRADE_CANCEL:
+            return None
+        if order := self._orders.get(report.order_id):
+            return order.assets
+        return self._assets(report.instrument) if report.balance or report.exec_type == ExecType.NEW else None
 
     def _check_balance(self, account: int, asset: int, free: int, locked: int) -> None:
         own = self._balances[account, asset]
@@ -155,7 +163,7 @@ class MoneyAudit:
             fault = f"its orders hold {own.held} and its withdrawals {own.reserved}"
         else:
             return
-        raise InvariantError(f"asset {asset}: account {account} has {free} free and {locked} locked, but {fault}")
+        raise ImbalanceError(f"asset {asset}: account {account} has {free} free and {locked} locked, but {fault}")
 
     # --- holds -----------------------------------------------------------------------------
 
@@ -195,7 +203,9 @@ class MoneyAudit:
         if each.side == Side.SELL:
             per_lot, is_priced = assets.base_per_lot, True
         balance = self._balances[each.account, _paid_with(each.side, assets)]
-        return _Order(each.order_id, (each.account, each.cl_ord_id), balance, each.leaves_qty * per_lot, is_priced)
+        return _Order(
+            each.order_id, (each.account, each.cl_ord_id), assets, balance, each.leaves_qty * per_lot, is_priced
+        )
 
     def _add(self, order: _Order, leg: _Order | None) -> None:
         """``leg`` is counted already."""
@@ -223,7 +233,7 @@ def _check_settlement(fill: FullReport, settled: SettlementPart | None, assets: 
     base, quote = fill.last_qty * assets.base_per_lot, fill.last_qty * fill.last_px * assets.quote_per_amount
     due = (quote, base, assets.base) if fill.side == Side.BUY else (base, quote, assets.quote)
     if not settled or (settled.paid, settled.received, settled.received_asset) != due:
-        raise InvariantError(f"the fill has to pay {due[0]} and receive {due[1]} of asset {due[2]}, but has {settled}")
+        raise ImbalanceError(f"the fill has to pay {due[0]} and receive {due[1]} of asset {due[2]}, but has {settled}")
 
 
 def _rounded_up(dividend: int, divisor: int) -> int:

@@ -19,7 +19,7 @@ from matchengine.errors import CorruptionError, NewerVersionError
 from matchengine.exchange.decimals import format_units
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.levels import NEWEST_LEVEL
-from matchengine.exchange.money_audit import InvariantError, MoneyAudit
+from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.levels import Levels
@@ -105,7 +105,7 @@ class Audit:
         """Fill ``findings``.  Then ``exchange`` is the state at ``until``, behind the entry ``index``, or None."""
         try:
             await self._run()
-        except InvariantError as error:
+        except ImbalanceError as error:
             self.findings.broken_invariant = str(error)
         if self.findings.has_fault:
             self.exchange = None
@@ -172,7 +172,7 @@ class Audit:
         try:
             with _at_entry(kept.index):
                 self.findings.movements += self._money.feed(unpack_full_reports(b"".join(kept.reports)))
-        except InvariantError:
+        except ImbalanceError:
             self._note(kept.index - 1, RangeVerdict.CONFIRMED)
             raise
 
@@ -238,8 +238,8 @@ class Audit:
 def _at_entry(index: int) -> Iterator[None]:
     try:
         yield
-    except InvariantError as error:
-        raise InvariantError(f"entry {index}: {error}") from None
+    except ImbalanceError as error:
+        raise ImbalanceError(f"entry {index}: {error}") from None
 
 
 def _new_exchange() -> ExchangeStateMachine:
