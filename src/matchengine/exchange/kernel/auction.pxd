@@ -7,14 +7,14 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
-from matchengine.exchange.kernel cimport book, report, rules, settle
+from matchengine.exchange.kernel cimport book, mass_cancel, money, report, reserve, rules, settle
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.ladder cimport level_at
-from matchengine.exchange.kernel.records cimport uint128_t
+from matchengine.exchange.kernel.ladder cimport Level, level_at, worst_of
+from matchengine.exchange.kernel.records cimport smaller, uint128_t
 from matchengine.exchange.kernel.state cimport *
 
 cdef enum:
-    PRICING, CROSSING, CLEARING_BIDS, CLEARING_ASKS, CLOSING
+    PRICING, CUTTING, CROSSING, ENDING_MARKET_ORDERS, CLEARING, CLOSING
 
 
 cdef inline void begin_phase(State* state, Instrument* instrument, int64_t phase) noexcept:
@@ -26,10 +26,11 @@ cdef inline void begin_phase(State* state, Instrument* instrument, int64_t phase
     state.tasks |= AUCTIONING
     state.auction.instrument = instrument.number
     if must_cross:
-        state.auction.stage = PRICING
-        begin_price(state, instrument, &state.auction.found)
+        _begin_pricing(state, instrument)
+    elif phase == CLOSED:
+        state.auction.stage = ENDING_MARKET_ORDERS
     else:
-        _begin_clearing(state, instrument, BUY)
+        _begin_clearing(state, instrument)
 
 
 cdef inline void go_on(State* state) noexcept:
@@ -37,39 +38,104 @@ cdef inline void go_on(State* state) noexcept:
     cdef Instrument* instrument = instrument_at(state, auction.instrument)
     if auction.stage == PRICING:
         if find_price(state, instrument, &auction.found):
-            auction.stage = CROSSING
-            if auction.found.price and instrument.rules[STATIC_BAND]:
-                rules.set_rule(state, instrument, REFERENCE_PRICE, auction.found.price)
+            auction.stage, auction.is_cut = CUTTING, False
+            auction.order = _market_orders(state, instrument, BUY).first if auction.found.price else 0
+    elif auction.stage == CUTTING:
+        _cut(state, instrument, auction.found.price)
     elif auction.stage == CROSSING:
         _cross(state, instrument, auction.found.price)
-    elif auction.stage == CLOSING:
-        _close(state, instrument)
-    else:
+    elif auction.stage == ENDING_MARKET_ORDERS:
+        _end_market_order(state, instrument)
+    elif auction.stage == CLEARING:
         _clear(state, instrument)
+    else:
+        _close(state, instrument)
+
+
+cdef inline void _begin_pricing(State* state, const Instrument* instrument) noexcept:
+    state.auction.stage = PRICING
+    begin_price(state, instrument, &state.auction.found)
+
+
+cdef inline void _cut(State* state, Instrument* instrument, int64_t price) noexcept:
+    """Let the next market buy hold at the price, for as much as it may buy there.  Then the price may be another."""
+    cdef Order* order = order_at(state, state.auction.order)
+    if not state.auction.order:
+        if state.auction.is_cut:
+            _begin_pricing(state, instrument)
+            return
+        state.auction.stage = CROSSING
+        if price and instrument.rules[STATIC_BAND]:
+            rules.set_rule(state, instrument, REFERENCE_PRICE, price)
+        return
+    state.auction.order = order.place.behind
+    cdef int64_t largest = rules.largest_notional(state, order), funded = order.leaves
+    cdef int64_t allowed = min(largest // price, order.leaves) if largest else order.leaves
+    if order.balance:
+        reserve.reprice(state, order, 0, 0)
+        funded = money.at_most_int64(
+            balance_at(state, order.balance).free // money.hold(&instrument.assets, BUY, price, 1)
+        )
+    cdef int64_t leaves = min(allowed, funded)
+    cdef uint8_t reason = AMOUNT_OUT_OF_LIMITS if allowed <= funded else INSUFFICIENT_FUNDS
+    cdef bint is_cut = leaves < order.leaves
+    state.auction.is_cut |= is_cut
+    if not leaves:
+        book.cancel(state, order, reason, 0)
+        return
+    book.lower(state, order, leaves)
+    reserve.reprice(state, order, 0, price)
+    if is_cut:
+        report.changed(state, order, EXEC_RESTATED, reason, 0)
 
 
 cdef inline void _cross(State* state, const Instrument* instrument, int64_t price) noexcept:
-    """Trade the first bid with the first ask, also of one account, as at CME."""
-    cdef Order* bid = order_at(state, book.first_order(state, instrument, DISPLAYED, BUY))
-    cdef Order* ask = order_at(state, book.first_order(state, instrument, DISPLAYED, SELL))
-    if not 0 < ask.price <= bid.price:
-        _begin_clearing(state, instrument, BUY)
+    """Trade the first buy with the first sell, also of one account, as at CME."""
+    cdef Order* buy = _first_at(state, instrument, BUY, price)
+    cdef Order* sell = _first_at(state, instrument, SELL, price)
+    if not price or buy == NULL or sell == NULL:
+        state.auction.stage = ENDING_MARKET_ORDERS
         return
-    cdef int64_t quantity = min(bid.shown, ask.shown)
-    settle.trade(state, bid, ask, price, quantity, True)
-    # The update of the trade has the price of the auction, which need not be that of either order.
-    report.traded(state, bid, CROSSED, price, quantity)
-    report.book_changed(state, bid, REDUCED, quantity)
-    book.take_fill(state, bid, quantity)
-    report.book_changed(state, ask, REDUCED, quantity)
-    book.take_fill(state, ask, quantity)
+    cdef int64_t quantity = min(buy.shown, sell.shown)
+    settle.trade(state, buy, sell, price, quantity, True)
+    report.traded(state, buy, CROSSED, price, quantity)
+    _take_fill(state, buy, quantity)
+    _take_fill(state, sell, quantity)
+
+
+cdef inline Order* _first_at(const State* state, const Instrument* instrument, uint8_t side, int64_t price) noexcept:
+    """The next order of a side that trades at a price, or NULL.  Market orders come first."""
+    cdef const Level* level = _market_orders(state, instrument, side)
+    if not level.first:
+        level = level_met(state, instrument, opposite(side), -key_of(side, price))
+    return order_at(state, level.first) if level else NULL
+
+
+cdef inline void _take_fill(State* state, Order* order, int64_t quantity) noexcept:
+    # The update of the trade has the price of the auction, which need not be that of the order.
+    if order.kind == DISPLAYED:
+        report.book_changed(state, order, REDUCED, quantity)
+    book.take_fill(state, order, quantity)
+
+
+cdef inline Level* _market_orders(const State* state, const Instrument* instrument, uint8_t side) noexcept:
+    """Their level, or row 0."""
+    cdef Group* group = group_at(state, instrument.groups[side])
+    return level_at(&state.pools.ladders, group.orders.best if group.peg == AT_MARKET else 0)
 
 
 # --- orders for one auction ------------------------------------------------------------------
 
-cdef inline void _begin_clearing(State* state, const Instrument* instrument, uint8_t side) noexcept:
-    state.auction.stage = CLEARING_BIDS if side == BUY else CLEARING_ASKS
-    state.auction.order = book.first_order(state, instrument, DISPLAYED, side)
+cdef inline void _end_market_order(State* state, const Instrument* instrument) noexcept:
+    cdef uint32_t slot = _market_orders(state, instrument, BUY).first or _market_orders(state, instrument, SELL).first
+    if slot:
+        book.expire(state, order_at(state, slot), AUCTION_REMAINDER)
+    else:
+        _begin_clearing(state, instrument)
+
+
+cdef inline void _begin_clearing(State* state, const Instrument* instrument) noexcept:
+    state.auction.stage, state.auction.order = CLEARING, book.first_of(state, instrument, DISPLAYED, 0)
 
 
 cdef inline void _clear(State* state, const Instrument* instrument) noexcept:
@@ -77,16 +143,14 @@ cdef inline void _clear(State* state, const Instrument* instrument) noexcept:
     cdef Order* order = order_at(state, state.auction.order)
     cdef int64_t phase = instrument.rules[PHASE]
     # Most books have no such order, and a volatility auction may end at any time.
-    if state.auction.order and instrument.auction_orders:
-        state.auction.order = book.next_order(state, order)
-        if order.auction == OPENING_ONLY and phase not in (PRE_OPEN, OPENING_AUCTION):
-            book.expire(state, order, AUCTION_REMAINDER)
-        elif order.auction == AUCTION_ONLY and phase != CLOSING_AUCTION:
-            book.expire(state, order, AUCTION_REMAINDER)
-    elif state.auction.stage == CLEARING_BIDS:
-        _begin_clearing(state, instrument, SELL)
-    else:
+    if not state.auction.order or not instrument.auction_orders:
         state.auction.stage = CLOSING
+        return
+    state.auction.order = book.following(state, order)
+    if order.auction == OPENING_ONLY and phase not in (PRE_OPEN, OPENING_AUCTION):
+        book.expire(state, order, AUCTION_REMAINDER)
+    elif order.auction == AUCTION_ONLY and phase != CLOSING_AUCTION:
+        book.expire(state, order, AUCTION_REMAINDER)
 
 
 cdef inline void _close(State* state, const Instrument* instrument) noexcept:
@@ -105,6 +169,8 @@ cdef inline void _close(State* state, const Instrument* instrument) noexcept:
             report.changed(state, order, EXEC_TRIGGERED, 0, 0)
     else:
         state.tasks &= ~AUCTIONING
+        if instrument.rules[PHASE] == CLOSED and state.level >= TRADING_DAYS:
+            mass_cancel.end_day(state, instrument)
         # The price may have reached stops.  They trade now that the book is not crossed any more.
         book.note_move(state, instrument)
 
@@ -122,17 +188,35 @@ cdef inline uint32_t _first_for_close(State* state, const Instrument* instrument
 cdef inline void begin_price(const State* state, const Instrument* instrument, AuctionPrice* found) noexcept:
     found.last_bid = found.last_ask = found.price = found.surplus_side = 0
     found.volume = found.surplus = 0
-    _go_to(state, &found.sides[BUY], instrument.book[BUY].best)
-    _go_to(state, &found.sides[SELL], instrument.book[SELL].best)
+    _begin_side(state, instrument, &found.sides[BUY], BUY)
+    _begin_side(state, instrument, &found.sides[SELL], SELL)
+
+
+cdef inline void _begin_side(
+    const State* state, const Instrument* instrument, Crossing* crossing, uint8_t side
+) noexcept:
+    """Market orders count as limit orders at the furthest price that the book or the last trade has."""
+    cdef const Level* market = _market_orders(state, instrument, side)
+    cdef int64_t worst = key_of(opposite(side), worst_of(&state.pools.ladders, &instrument.book[opposite(side)]).key)
+    _go_to(state, crossing, instrument.book[side].best)
+    cdef int64_t furthest = _further(side, _further(side, crossing.price, worst), instrument.last_price)
+    if market.first and furthest == crossing.price:
+        crossing.left += market.leaves
+    elif market.first:
+        crossing[0] = Crossing(furthest, market.leaves, instrument.book[side].best)
+
+
+cdef inline int64_t _further(uint8_t side, int64_t price, int64_t other) noexcept:
+    """0 stands for none."""
+    return max(price, other) if side == BUY else lower_of(price, other)
 
 
 cdef inline bint find_price(const State* state, const Instrument* instrument, AuctionPrice* found) noexcept:
     """Pair the next two levels; True when the result is there, which is all 0 if no orders cross."""
     cdef Crossing* bids = &found.sides[BUY]
     cdef Crossing* asks = &found.sides[SELL]
-    cdef int64_t bid = -level_at(&state.pools.ladders, bids.level).key
-    cdef int64_t ask = level_at(&state.pools.ladders, asks.level).key
-    cdef uint128_t common = (bids if bids.left < asks.left else asks).left
+    cdef int64_t bid = bids.price, ask = asks.price
+    cdef uint128_t common = smaller(bids.left, asks.left)
     if 0 < ask <= bid:
         found.last_bid, found.last_ask = bid, ask
         found.volume += common
@@ -180,8 +264,9 @@ cdef inline int64_t _nearest(const Instrument* instrument, int64_t low, int64_t 
 cdef inline void _take(const State* state, Crossing* side, uint128_t quantity) noexcept:
     side.left -= quantity
     if not side.left:
-        _go_to(state, side, level_at(&state.pools.ladders, side.level).worse)
+        _go_to(state, side, side.next)
 
 
-cdef inline void _go_to(const State* state, Crossing* side, uint32_t level) noexcept:
-    side.level, side.left = level, level_at(&state.pools.ladders, level).leaves
+cdef inline void _go_to(const State* state, Crossing* side, uint32_t slot) noexcept:
+    cdef const Level* level = level_at(&state.pools.ladders, slot)
+    side[0] = Crossing(max(level.key, -level.key), level.leaves, level.worse)

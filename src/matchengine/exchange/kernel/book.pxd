@@ -15,15 +15,15 @@ cdef inline Order* open_order(
     State* state, uint64_t order_id, uint32_t account, uint64_t cl_ord_id, uint32_t instrument, uint8_t side,
     int64_t price, int64_t leaves, uint32_t position,
 ) noexcept:
-    """An order that has its names, is counted for its account, and stands nowhere."""
+    """An order that has its names, is counted for its account, holds nothing yet, and stands nowhere."""
     cdef Order* order = order_at(state, take_row(&state.pools.orders))
     order.order_id, order.account, order.cl_ord_id = order_id, account, cl_ord_id
     order.instrument, order.side, order.price, order.leaves = instrument, side, price, leaves
-    order.place.level = order.terms = order.ending = 0
-    order.kind, order.self_trade, order.auction = DISPLAYED, 0, 0
-    order.cum, order.notional = 0, 0
+    order.place.level = order.balance = order.terms = order.ending = 0
+    order.kind, order.marks, order.self_trade, order.auction = DISPLAYED, 0, 0, 0
+    order.cum, order.notional.value = 0, 0
     names.add_order(state, order)
-    reserve.hold(state, order, position)
+    reserve.count(state, order, position)
     return order
 
 
@@ -39,11 +39,17 @@ cdef inline void set_auction(State* state, Order* order, uint8_t auction) noexce
     instrument_at(state, order.instrument).auction_orders += 1
 
 
+cdef inline void mark_for_the_day(State* state, Order* order) noexcept:
+    order.marks |= FOR_THE_DAY
+    instrument_at(state, order.instrument).day_orders += 1
+
+
 cdef inline void close_order(State* state, Order* order) noexcept:
     """Forget an order that has been reported as ended, and cancel its OCO leg."""
     cdef Order* leg = NULL
     if order.place.level:
         leave(state, order)
+    reserve.release(state, order)
     if order.terms:
         leg = part(state, order)
         stop_trailing(state, order)
@@ -52,21 +58,29 @@ cdef inline void close_order(State* state, Order* order) noexcept:
         remove_entry(state, &state.endings, order.ending)
     if order.auction:
         instrument_at(state, order.instrument).auction_orders -= 1
+    if order.marks & FOR_THE_DAY:
+        instrument_at(state, order.instrument).day_orders -= 1
     names.remove_order(state, order)
-    reserve.release(state, order)
     free_row(&state.pools.orders, slot_of(state, order))
     if leg:
         cancel(state, leg, PARTNER_DONE, 0)
 
 
 cdef inline void cancel(State* state, Order* order, uint8_t reason, uint64_t orig_cl_ord_id) noexcept:
-    report.ended(state, order, EXEC_CANCELED, reason, orig_cl_ord_id)
+    report_end(state, order, EXEC_CANCELED, reason, orig_cl_ord_id)
     close_order(state, order)
 
 
 cdef inline void expire(State* state, Order* order, uint8_t reason) noexcept:
-    report.ended(state, order, EXEC_EXPIRED, reason, 0)
+    report_end(state, order, EXEC_EXPIRED, reason, 0)
     close_order(state, order)
+
+
+cdef inline void report_end(State* state, Order* order, uint8_t exec_type, uint8_t reason, uint64_t orig) noexcept:
+    """Whoever is told of the end finds the money free."""
+    reserve.end_hold_of_leg(state, order)
+    reserve.end_hold(state, order)
+    report.ended(state, order, exec_type, reason, orig)
 
 
 # --- one cancels the other -------------------------------------------------------------------
@@ -77,10 +91,11 @@ cdef inline void pair(State* state, Order* order, Order* leg) noexcept:
 
 
 cdef inline Order* part(State* state, Order* order) noexcept:
-    """Part an order from its OCO leg; returns that, or NULL."""
+    """Part an order from its OCO leg, which has to end; returns that, or NULL."""
     if not terms_of(state, order).oco_leg:
         return NULL
     cdef Order* leg = order_at(state, terms_of(state, order).oco_leg)
+    reserve.end_hold(state, leg)
     terms_of(state, order).oco_leg = terms_of(state, leg).oco_leg = 0
     return leg
 
@@ -90,6 +105,14 @@ cdef inline void cancel_leg(State* state, Order* order) noexcept:
     cdef Order* leg = part(state, order)
     if leg:
         cancel(state, leg, PARTNER_DONE, 0)
+
+
+cdef inline void lower_leg(State* state, const Order* order) noexcept:
+    """An order has less open without a trade: its OCO leg must not have more."""
+    cdef Order* leg = order_at(state, terms_of(state, order).oco_leg)
+    if 0 < order.leaves < leg.leaves and state.level >= MATCHED_LEGS:
+        lower(state, leg, order.leaves)
+        report.changed(state, leg, EXEC_RESTATED, 0, 0)
 
 
 # --- queues ----------------------------------------------------------------------------------
@@ -116,13 +139,27 @@ cdef inline void queue_displayed(State* state, Order* order) noexcept:
     _queue(state, order, &instrument_at(state, order.instrument).book[order.side], key_of(order.side, order.price))
 
 
-cdef inline void queue_stop(State* state, Order* order, int64_t stop_price) noexcept:
-    """Let an order wait behind those with the same stop price, which may have been reached already."""
+cdef inline void queue_stop(State* state, Order* order, int64_t price) noexcept:
+    """Let an order wait behind those with the same stop price or activation price, which may have been reached."""
     cdef Instrument* instrument = instrument_at(state, order.instrument)
     order.kind, order.shown = WAITING, order.leaves
     instrument.waiting_orders += 1
-    _queue(state, order, &instrument.stops[order.side], -key_of(order.side, stop_price))
+    _queue(state, order, _ladder_of_stop(instrument, order), -key_of(reached_like(order), price))
     note_move(state, instrument)
+
+
+cdef inline uint8_t reached_like(const Order* order) noexcept:
+    """BUY if rising prices reach a waiting order, and SELL if falling ones do."""
+    return opposite(order.side) if order.marks & (TAKES_PROFIT | NOT_ACTIVE) else order.side
+
+
+cdef inline int64_t waits_for(const State* state, const Order* order) noexcept:
+    """The price by which it queues."""
+    return key_of(reached_like(order), -level_of(state, &order.place).key)
+
+
+cdef inline Ladder* _ladder_of_stop(Instrument* instrument, const Order* order) noexcept:
+    return &instrument.inactive[order.side] if order.marks & NOT_ACTIVE else &instrument.stops[reached_like(order)]
 
 
 cdef inline void queue_hidden(State* state, Order* order) noexcept:
@@ -150,7 +187,7 @@ cdef inline void leave(State* state, Order* order) noexcept:
         _unqueue(state, order, &instrument.book[order.side])
     elif order.kind == WAITING:
         instrument.waiting_orders -= 1
-        _unqueue(state, order, &instrument.stops[order.side])
+        _unqueue(state, order, _ladder_of_stop(instrument, order))
     else:
         _leave_group(state, instrument, order)
     if instrument.hidden_orders:
@@ -195,25 +232,35 @@ cdef inline void note_move(State* state, const Instrument* instrument) noexcept:
     state.last_moved = max(state.last_moved, instrument.number)
 
 
-cdef inline uint32_t first_order(const State* state, const Instrument* instrument, uint8_t kind, uint8_t side) noexcept:
-    """The first one of a kind and side, in the order of snapshots and mass cancels; or 0."""
-    if kind == HIDDEN:
-        return best_level(state, &group_at(state, instrument.groups[side]).orders).first
-    if kind == WAITING:
-        return best_level(state, &instrument.stops[side]).first
-    return best_level(state, &instrument.book[side]).first
+cdef inline uint32_t first_of(const State* state, const Instrument* instrument, uint8_t kind, int queue) noexcept:
+    """The first order of a kind, from one of its queues on, or 0; in the order of snapshots and mass cancels.
+
+    The queues are buys and sells.  Those of stops are: reached by falling prices, by rising ones, and not active.
+    """
+    cdef const Ladder* ladder
+    for queue in range(queue, 4 if kind == WAITING else 2):
+        if kind == DISPLAYED:
+            ladder = &instrument.book[BUY + queue]
+        elif kind == HIDDEN:
+            ladder = &group_at(state, instrument.groups[BUY + queue]).orders
+        elif queue < 2:
+            ladder = &instrument.stops[SELL - queue]
+        else:
+            ladder = &instrument.inactive[BUY + queue - 2]
+        if ladder.best:
+            return best_level(state, ladder).first
+    return 0
 
 
-cdef inline uint32_t next_order(const State* state, const Order* order) noexcept:
+cdef inline uint32_t following(const State* state, const Order* order) noexcept:
+    """The next order of its kind in its instrument."""
     cdef uint32_t slot = next_member(&state.pools.ladders, &order.place)
-    if slot or order.kind != HIDDEN:
-        return slot
-    return best_level(state, &group_at(state, group_at(state, terms_of(state, order).group).next).orders).first
-
-
-cdef inline uint8_t first_side(uint8_t kind) noexcept:
-    """In that order, bids come before asks, and stops to sell before those to buy."""
-    return SELL if kind == WAITING else BUY
+    cdef int queue = order.side - BUY
+    if order.kind == HIDDEN and not slot:
+        slot = best_level(state, &group_at(state, group_at(state, terms_of(state, order).group).next).orders).first
+    elif order.kind == WAITING:
+        queue = queue + 2 if order.marks & NOT_ACTIVE else SELL - reached_like(order)
+    return slot or first_of(state, instrument_at(state, order.instrument), order.kind, queue + 1)
 
 
 cdef inline void _queue(State* state, Order* order, Ladder* ladder, int64_t key) noexcept:

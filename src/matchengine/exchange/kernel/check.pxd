@@ -5,10 +5,9 @@
 
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport names, pegs, rules
+from matchengine.exchange.kernel cimport book, money, names, pegs, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
-from matchengine.exchange.kernel.settle cimport MILLION
 from matchengine.exchange.kernel.state cimport *
 
 cdef enum:
@@ -48,11 +47,21 @@ cdef inline int64_t trail_distance(const Attributes* attributes) noexcept:
     return -attributes.stop_price if attributes.trail == TRAIL_PERCENT else attributes.stop_price
 
 
+cdef inline int64_t min_quantity(const Attributes* attributes) noexcept:
+    return 0 if attributes.flags & ACTIVATION else attributes.min_quantity
+
+
+cdef inline int64_t activation_price(const Attributes* attributes) noexcept:
+    return attributes.min_quantity if attributes.flags & ACTIVATION else 0
+
+
 cdef inline int64_t stop_price(const State* state, const Instrument* instrument) noexcept:
     """That of the new order; 0 if it has none, or finds no trade to follow."""
-    if state.attributes.trail:
-        return pegs.trailed(state.command.side, instrument.last_price, trail_distance(&state.attributes))
-    return state.attributes.stop_price
+    cdef const Attributes* given = &state.attributes
+    if not given.trail:
+        return given.stop_price
+    cdef int64_t mark = activation_price(given) or instrument.last_price
+    return pegs.trailed(state.command.side, mark, trail_distance(given), state.level)
 
 
 cdef inline uint8_t hidden_peg(const State* state, const Instrument* instrument) noexcept:
@@ -61,7 +70,7 @@ cdef inline uint8_t hidden_peg(const State* state, const Instrument* instrument)
         return state.attributes.peg - FLOATING
     if time_in_force(&state.command) == AT_THE_CLOSE and instrument.rules[PHASE] != CLOSING_AUCTION:
         return FOR_CLOSE
-    return 0
+    return AT_MARKET if not rules.is_continuous(instrument) and ord_type(&state.command) == MARKET else 0
 
 
 cdef inline Order* oco_leg(const State* state) noexcept:
@@ -98,7 +107,7 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
         return reason
     if names.find_order(state, command.account, command.cl_ord_id):
         return DUPLICATE_CL_ORD_ID
-    if _is_one_too_many(state, account):
+    if is_one_too_many(state, account):
         return TOO_MANY_ACCOUNTS
     cdef const Instrument* instrument = instrument_at(state, command.instrument)
     if not _fits_phase(state, instrument.rules[PHASE]):
@@ -106,6 +115,10 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
     cdef bint is_hidden = hidden_peg(state, instrument)
     if state.attributes.peg and not is_hidden and not _give_pegged_price(state, instrument):
         return NO_PRICE_FOR_PEG
+    if state.attributes.flags & BY_AMOUNT:
+        reason = _give_quantity(state, instrument)
+        if reason:
+            return reason
     if command.flags & POST_ONLY and not is_hidden:
         _reprice_post_only(state, instrument, command.side)
     cdef int64_t stop = stop_price(state, instrument), valued_at = 0
@@ -113,7 +126,7 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
         valued_at = rules.valuation_price(
             state, instrument, command.side, command.price, stop, state.attributes.peg > FLOATING
         )
-        reason = _limits_of_instrument(instrument, command, valued_at, True)
+        reason = _limits_of_instrument(instrument, command, valued_at, command.quantity)
         if reason:
             return reason
     if state.attributes.trail and not stop:
@@ -124,6 +137,8 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
         reason = _limits_of_position(position_at(state, position), command, command.side, valued_at, command.quantity)
     # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
     reason = reason or _limits_of_account(state, account_at(state, account), True)
+    if instrument.assets.base and not reason:
+        reason = _funds_of_new(state, instrument, account, stop)
     return reason or (0 if is_hidden else _post_only(state, instrument, command.side))
 
 
@@ -140,7 +155,7 @@ cdef inline uint8_t _form_of_new(const State* state) noexcept:
         return INVALID_SIDE
     if not MARKET <= ord_type(command) <= STOP_LIMIT:
         return INVALID_ORD_TYPE
-    if not _has_time_in_force(command):
+    if not _has_time_in_force(command, state.level):
         return INVALID_TIME_IN_FORCE
     if not _has_limit(command):
         if command.price:
@@ -164,17 +179,23 @@ cdef inline bint _has_flags_of_new(const Command* command) noexcept:
     return self_trade(command) <= DECREMENT
 
 
-cdef inline bint _has_time_in_force(const Command* command) noexcept:
+cdef inline bint _has_time_in_force(const Command* command, int level) noexcept:
     if time_in_force(command) in (DAY, GTC, GTD):
         return True
     # A stop order waits, so it cannot be for now.
     if time_in_force(command) in (IOC, FOK):
         return not is_stop(command)
-    return time_in_force(command) in (AT_THE_OPENING, AT_THE_CLOSE) and ord_type(command) == LIMIT
+    if time_in_force(command) not in (AT_THE_OPENING, AT_THE_CLOSE):
+        return False
+    return ord_type(command) == LIMIT or (ord_type(command) == MARKET and level >= MARKET_AUCTIONS)
 
 
 cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time) noexcept:
-    if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0):
+    cdef Attributes others = given[0]
+    others.flags &= ~BY_AMOUNT
+    if given.flags & BY_AMOUNT and (ord_type(command) != MARKET or time_in_force(command) == FOK or has_any(&others)):
+        return TERMS_NOT_ALLOWED
+    if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0) or not _has_valid_flags(command, given):
         return INVALID_STOP_PRICE
     if given.trail > TRAIL_PERCENT or (given.trail and not is_stop(command)):
         return INVALID_STOP_PRICE
@@ -184,14 +205,22 @@ cdef inline uint8_t _attributes(const Command* command, const Attributes* given,
         return INVALID_DISPLAY_QUANTITY
     if _has_too_many_parts(command.quantity, given.display):
         return INVALID_DISPLAY_QUANTITY
-    if not 0 <= given.min_quantity <= command.quantity:
+    if not 0 <= min_quantity(given) <= command.quantity:
         return INVALID_MIN_QUANTITY
     # The minimum has to trade when the order comes, and neither of these does that.
-    if given.min_quantity and (is_stop(command) or command.flags & POST_ONLY):
+    if min_quantity(given) and (is_stop(command) or command.flags & POST_ONLY):
         return INVALID_MIN_QUANTITY
     if given.expire_time <= time if time_in_force(command) == GTD else given.expire_time != 0:
         return INVALID_EXPIRE_TIME
     return 0 if _has_valid_peg(command, given) else INVALID_PEG
+
+
+cdef inline bint _has_valid_flags(const Command* command, const Attributes* given) noexcept:
+    if given.flags == TAKE_PROFIT:
+        return is_stop(command) and not given.trail
+    if given.flags == ACTIVATION:
+        return given.trail and activation_price(given) > 0
+    return given.flags in (0, BY_AMOUNT)
 
 
 cdef inline bint _has_too_many_parts(int64_t quantity, int64_t display) noexcept:
@@ -214,10 +243,15 @@ cdef inline bint _fits_phase(const State* state, int64_t phase) noexcept:
     cdef uint8_t lasting = time_in_force(&state.command)
     if phase == CONTINUOUS and lasting != AT_THE_CLOSE:
         return lasting != AT_THE_OPENING
-    if phase in (CLOSED, HALTED, DELISTED) or ord_type(&state.command) == MARKET:
+    if phase in (CLOSED, HALTED, DELISTED):
         return False
+    if ord_type(&state.command) == MARKET:
+        if state.level < MARKET_AUCTIONS or state.attributes.flags & BY_AMOUNT:
+            return False
+        if lasting == AT_THE_CLOSE and phase != CLOSING_AUCTION:
+            return False
     # While orders are collected, nothing trades at once, and there are no best prices.
-    if state.attributes.min_quantity or 0 < state.attributes.peg < FLOATING or lasting in (IOC, FOK):
+    if min_quantity(&state.attributes) or 0 < state.attributes.peg < FLOATING or lasting in (IOC, FOK):
         return False
     return lasting != AT_THE_OPENING or phase in (PRE_OPEN, OPENING_AUCTION)
 
@@ -233,6 +267,17 @@ cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) 
     return price != 0
 
 
+cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument) noexcept:
+    """An order by amount is for as much as its budget gets at the best price."""
+    cdef int64_t price = best_price(state, instrument, opposite(state.command.side))
+    if not price:
+        return NO_LIQUIDITY
+    if state.command.quantity < price:
+        return QUANTITY_ZERO
+    state.command.quantity //= price
+    return 0
+
+
 # --- commands on open orders -----------------------------------------------------------------
 
 cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
@@ -240,19 +285,41 @@ cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
     cdef const Command* command = &state.command
     if command.invalid:
         return _from_gateway(command)
-    if state.attributes.type:
+    if state.attributes.type and not _amends_stop_price(state):
         return TERMS_NOT_ALLOWED
     if command.type == REPLACE:
         return _form_of_replace(state, order) or _replacement(state, order)
     if command.flags:
         return INVALID_FLAGS
-    if command.type == CANCEL or command.quantity > 0:
+    if command.type == CANCEL:
         return 0
-    return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
+    if command.quantity <= 0:
+        return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
+    return _reduction(state, order, order.leaves - command.quantity)
+
+
+cdef inline bint _amends_stop_price(const State* state) noexcept:
+    cdef Attributes others = state.attributes
+    others.stop_price = 0
+    return state.command.type == REPLACE and state.level >= STOP_AMENDMENTS and not has_any(&others)
+
+
+cdef inline int64_t _amended_total(const State* state, const Order* order, int64_t leaves) noexcept:
+    """The quantity that the minimums hold for, or 0.  What fills have left may be less."""
+    return leaves + order.cum if leaves > 0 and state.level >= AMENDED_MINIMUMS else 0
+
+
+cdef inline uint8_t _reduction(const State* state, const Order* order, int64_t leaves) noexcept:
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    cdef int64_t total = _amended_total(state, order, leaves)
+    if 0 < total < instrument.rules[MIN_QUANTITY]:
+        return QUANTITY_OUT_OF_LIMITS
+    return AMOUNT_OUT_OF_LIMITS if 0 < <int128_t> order.price * total < instrument.rules[MIN_AMOUNT] else 0
 
 
 cdef inline uint8_t _form_of_replace(const State* state, const Order* order) noexcept:
     cdef const Command* command = &state.command
+    cdef const Terms* terms = terms_of(state, order)
     if self_trade(command) > DECREMENT:
         return INVALID_FLAGS
     if command.flags & KEEP_PRICE:
@@ -267,15 +334,20 @@ cdef inline uint8_t _form_of_replace(const State* state, const Order* order) noe
         return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
     elif command.flags & QUANTITY_IS_LEAVES and command.quantity > INT64_MAX - order.cum:
         return QUANTITY_OVERFLOW
-    if command.flags & POST_ONLY and (order.kind == WAITING or _is_floating(state, order)):
+    if command.flags & POST_ONLY and order.kind != DISPLAYED and terms.peg != FOR_CLOSE:
         return INVALID_FLAGS
     # Its sender cannot know whether a stop still waits, and has to name the prevention in case it does not.
     if order.kind == WAITING and self_trade(command) and state.level < LENIENT_CHANGES:
         return INVALID_FLAGS
     if takes_a_name(command) and names.find_order(state, command.account, command.cl_ord_id):
         return DUPLICATE_CL_ORD_ID
-    # It becomes a market order when its stop price is reached.
-    return PRICE_NOT_ALLOWED if order.kind == WAITING and command.price and not order.price else 0
+    # A market order stays one.
+    if command.price and not order.price and not _is_floating(state, order):
+        return PRICE_NOT_ALLOWED
+    if state.attributes.type and (state.attributes.stop_price <= 0 or order.kind != WAITING or terms.distance):
+        return INVALID_STOP_PRICE
+    # One that has been reached queues at another price.
+    return INVALID_STOP_PRICE if state.attributes.type and book.waits_for(state, order) != terms.stop_price else 0
 
 
 cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
@@ -292,9 +364,11 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
     # An iceberg of an older level may have too many parts already.
     if _has_too_many_parts(leaves, terms.display) and leaves > order.leaves:
         return INVALID_DISPLAY_QUANTITY
+    if terms.oco_leg and leaves > order.leaves and state.level >= MATCHED_LEGS:
+        return INVALID_PARTNER
     if command.price == order.price and leaves < order.leaves and not command.flags & LOSE_PLACE:
-        if state.level >= LENIENT_CHANGES:
-            return 0  # it is a reduction
+        if state.level >= LENIENT_CHANGES and not state.attributes.type:
+            return _reduction(state, order, leaves)
     if rules.is_shut(instrument):
         return NOT_IN_THIS_PHASE
     if command.flags & POST_ONLY and order.kind == DISPLAYED:
@@ -302,34 +376,75 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
     cdef uint8_t reason = 0
     if instrument.has_rules or order.position:
         valued_at = rules.valuation_price(
-            state, instrument, order.side, command.price, terms.stop_price, _is_floating(state, order)
+            state, instrument, order.side, command.price, state.attributes.stop_price or terms.stop_price,
+            _is_floating(state, order),
         )
-        reason = _limits_of_instrument(instrument, command, valued_at, False) or _limits_of_position(
+        reason = _limits_of_instrument(instrument, command, valued_at, _amended_total(state, order, leaves))
+        reason = reason or _limits_of_position(
             position_at(state, order.position), command, order.side, valued_at, <int128_t> leaves - order.leaves
         )
     reason = reason or _limits_of_account(state, account_at(state, order.account), False)
+    if order.balance and not reason:
+        reason = _funds_of_replace(state, instrument, order, max(leaves, 0))
     return reason or (_post_only(state, instrument, order.side) if order.kind == DISPLAYED else 0)
 
 
 cdef inline bint _is_floating(const State* state, const Order* order) noexcept:
-    return order.kind == HIDDEN and terms_of(state, order).peg != FOR_CLOSE
+    return order.kind == HIDDEN and pegs.is_peg(terms_of(state, order).peg)
+
+
+# --- funds -----------------------------------------------------------------------------------
+
+cdef inline uint8_t _funds_of_new(State* state, const Instrument* instrument, uint32_t account, int64_t stop) noexcept:
+    cdef const Command* command = &state.command
+    cdef uint128_t needed, leg = reserve.own_hold(state, oco_leg(state)) if state.attributes.oco_leg else <uint128_t> 0
+    cdef int64_t price
+    state.paying = names.find_balance(state, account, names.paying_asset(instrument, command.side))
+    if command.side == SELL or command.price or stop:
+        needed = money.hold(&instrument.assets, command.side, command.price or stop, command.quantity)
+    elif state.attributes.peg:
+        return PRICE_ZERO  # it would follow the book to any price
+    else:
+        price = best_price(state, instrument, SELL) if rules.is_continuous(instrument) else instrument.last_price
+        needed = money.cost(&instrument.assets, price, command.quantity, instrument.rules[TAKER_FEE])
+    return _funds(state, larger(needed, leg), balance_at(state, state.paying).free + leg)
+
+
+cdef inline int64_t new_hold_price(const State* state, const Order* order) noexcept:
+    """That of an order behind a REPLACE."""
+    cdef int64_t hold_price = terms_of(state, order).hold_price
+    return hold_price and (state.attributes.stop_price or hold_price)
+
+
+cdef inline uint8_t _funds_of_replace(
+    State* state, const Instrument* instrument, const Order* order, int64_t leaves
+) noexcept:
+    cdef int64_t price = state.command.price or new_hold_price(state, order)
+    cdef uint128_t leg = reserve.leg_hold(state, order), held = larger(reserve.own_hold(state, order), leg)
+    cdef uint128_t needed = larger(money.hold(&instrument.assets, order.side, price, leaves), leg)
+    return _funds(state, needed, balance_at(state, order.balance).free + held)
+
+
+cdef inline uint8_t _funds(State* state, uint128_t needed, uint128_t available) noexcept:
+    state.needed, state.available = needed, available
+    return INSUFFICIENT_FUNDS if needed > available else 0
 
 
 # --- limits ----------------------------------------------------------------------------------
 
 cdef inline uint8_t _limits_of_instrument(
-    const Instrument* instrument, const Command* command, int64_t valued_at, bint is_new
+    const Instrument* instrument, const Command* command, int64_t valued_at, int64_t total
 ) noexcept:
-    """What is left of an old order may be below the minimums."""
+    """The minimums hold for the quantity ``total``, unless that is 0."""
     cdef const int64_t* rule = &instrument.rules[0]
     cdef int64_t price = command.price, quantity = command.quantity
     if rules.rounded(instrument, BUY, price) != price:
         return PRICE_OFF_TICK
     if price and (price < rule[LOW_PRICE] or _exceeds(price, rule[HIGH_PRICE])):
         return PRICE_OUT_OF_LIMITS
-    if (is_new and quantity < rule[MIN_QUANTITY]) or _exceeds(quantity, rule[MAX_QUANTITY]):
+    if 0 < total < rule[MIN_QUANTITY] or _exceeds(quantity, rule[MAX_QUANTITY]):
         return QUANTITY_OUT_OF_LIMITS
-    if is_new and price and <int128_t> price * quantity < rule[MIN_AMOUNT]:
+    if 0 < <int128_t> price * total < rule[MIN_AMOUNT]:
         return AMOUNT_OUT_OF_LIMITS
     return AMOUNT_OUT_OF_LIMITS if _exceeds(<int128_t> valued_at * quantity, rule[MAX_AMOUNT]) else 0
 
@@ -374,7 +489,7 @@ cdef inline bint _exceeds(int128_t value, int64_t limit) noexcept:
     return limit and value > limit
 
 
-cdef inline bint _is_one_too_many(const State* state, uint32_t account) noexcept:
+cdef inline bint is_one_too_many(const State* state, uint32_t account) noexcept:
     """Accounts are never forgotten, because their reports are numbered without gaps.  So there can only be so many."""
     if state.listed_accounts < MAX_ACCOUNTS:
         return False
@@ -423,7 +538,7 @@ cdef inline uint8_t cancel_all(const State* state, uint32_t account) noexcept:
     if state.is_from_operator:
         return 0 if command.instrument else UNKNOWN_INSTRUMENT
     # An account beyond the limit, which machine level 1 has let in, can still cancel at once.
-    if _is_one_too_many(state, account) and (others.type or not account_at(state, account).rank):
+    if is_one_too_many(state, account) and (others.type or not account_at(state, account).rank):
         return TOO_MANY_ACCOUNTS
     return 0
 
@@ -431,7 +546,7 @@ cdef inline uint8_t cancel_all(const State* state, uint32_t account) noexcept:
 cdef inline uint8_t set_rule(const State* state) noexcept:
     """A price step is checked later, against those that there are."""
     cdef uint8_t reason = _address(state, False)
-    if not reason and state.command.side != PRICE_STEP and not 0 <= state.command.price <= _most_of(state.command):
+    if not reason and not _is_rule(state, instrument_at(state, state.command.instrument)):
         return INVALID_RULE
     return reason or (INSTRUMENT_DELISTED if _is_delisted(state) else 0)
 
@@ -447,7 +562,20 @@ cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
         return INVALID_LIMIT
     if _is_delisted(state):
         return INSTRUMENT_DELISTED
-    return TOO_MANY_ACCOUNTS if _is_one_too_many(state, account) else 0
+    return TOO_MANY_ACCOUNTS if is_one_too_many(state, account) else 0
+
+
+cdef inline bint _is_rule(const State* state, const Instrument* instrument) noexcept:
+    cdef uint8_t rule = state.command.side
+    cdef int64_t value = state.command.price
+    if rule in (MAKER_FEE, TAKER_FEE) and instrument.assets.base and not instrument.assets.is_fee_received:
+        # Holds cover no higher rate.
+        return (-money.MILLION if rule == MAKER_FEE else 0) <= value <= instrument.assets.max_fee
+    if rule in (CALENDAR, END_DAY):
+        return state.level >= TRADING_DAYS and (value == 1 or (value == 0 and rule == CALENDAR))
+    if CONTINUOUS_AT <= rule <= CLOSED_AT and value and instrument.rules[CALENDAR]:
+        return False
+    return rule == PRICE_STEP or 0 <= value <= _most_of(state.command)
 
 
 cdef inline int64_t _most_of(Command command) noexcept:
@@ -462,7 +590,7 @@ cdef inline int64_t _most_of(Command command) noexcept:
     elif rule in (CONTINUOUS_AT, PRE_OPEN_AT, OPENING_AUCTION_AT, CLOSING_AUCTION_AT, CLOSED_AT):
         return A_DAY
     elif rule in (MAKER_FEE, TAKER_FEE):
-        return MILLION
+        return money.MILLION
     elif rule == PRICE_DIGITS:
         return MAX_DIGITS
     elif LOW_PRICE <= rule <= AUCTION_TIME or rule in (MIN_SHARE, REFRESH_SEED, STATIC_BAND, REFERENCE_PRICE):

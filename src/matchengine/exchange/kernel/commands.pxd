@@ -41,7 +41,9 @@ cdef inline bint run(State* state) noexcept:
 
 
 cdef inline void _go_on_with_task(State* state) noexcept:
-    if state.tasks & COUNTING:
+    if state.tasks & AIMING:
+        match.aim(state)
+    elif state.tasks & COUNTING:
         reserve.count_next(state)
     elif state.tasks & CHECKING_FILL:
         fill_check.go_on(state)
@@ -60,7 +62,8 @@ cdef inline void _decode(State* state) noexcept:
     state.unread += 1
     if record.type == TERMS:
         state.attributes = (<const Attributes*> record)[0]
-        state.attributes.reserved = 0
+        if state.level < ATTRIBUTE_FLAGS:
+            state.attributes.flags = 0
         return
     state.command, state.command_position = record[0], state.commands_read
     state.commands_read += 1
@@ -97,35 +100,50 @@ cdef inline void _new(State* state) noexcept:
         command.instrument, command.side, command.price, command.quantity, position,
     )
     order.description, order.entry_time = report.description_of(state), state.time
-    cdef uint8_t lasting = check.time_in_force(command), remainder = IOC_REMAINDER if lasting == IOC else 0
-    if state.attributes.type or lasting not in (GTC, IOC):
+    cdef uint32_t asset = names.paying_asset(instrument_at(state, order.instrument), order.side)
+    if asset:
+        order.balance = state.paying or names.add_balance(state, order.account, asset)
+    cdef uint8_t lasting = check.time_in_force(command)
+    if state.attributes.type or lasting not in (GTC, IOC) or not order.price:
         _give_terms(state, order)
+    reserve.lock(state, order)
     # The order is acknowledged before it trades, as in FIX, so that every fill refers to a known order.
     report.changed(state, order, EXEC_NEW, 0, 0)
-    if check.ord_type(command) == MARKET:
-        remainder = MARKET_REMAINDER
-    if order.kind == WAITING:
-        pass
-    elif lasting == FOK or state.attributes.min_quantity:
-        match.aim(state, order, order.price, check.self_trade(command), remainder)
-        if lasting == FOK:
-            fill_check.begin(state, order.leaves, FOK_UNFILLED)
-        else:
-            fill_check.begin(state, state.attributes.min_quantity, MIN_QUANTITY_UNFILLED)
-    else:
-        _enter(state, order, remainder)
+    if order.kind == DISPLAYED:
+        _take(state, order, lasting)
+    elif order.kind == HIDDEN:
+        _enter(state, order, 0)
+
+
+cdef inline void _take(State* state, Order* order, uint8_t lasting) noexcept:
+    """Let a new order trade that is for the book."""
+    cdef uint8_t remainder = MARKET_REMAINDER if not order.price else IOC_REMAINDER if lasting == IOC else 0
+    cdef int64_t min_quantity = order.leaves if lasting == FOK else state.attributes.min_quantity
+    if min_quantity:
+        match.begin(state, order, order.price, check.self_trade(&state.command), remainder)
+        state.taker.min_quantity = min_quantity
+        return
+    _enter(state, order, remainder)
+    if state.attributes.flags & BY_AMOUNT:
+        state.taker.budget = state.unread[-1].quantity
+    elif remainder == MARKET_REMAINDER:
+        state.taker.may_wait = lasting != IOC and state.level >= MARKET_AUCTIONS
 
 
 cdef inline void _give_terms(State* state, Order* order) noexcept:
-    """Give the new order what most orders do not have; a stop order begins to wait."""
-    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    """Give the new order what most orders do not have."""
+    cdef Instrument* instrument = instrument_at(state, order.instrument)
     cdef const Attributes* given = &state.attributes
     cdef uint8_t lasting = check.time_in_force(&state.command), peg = check.hidden_peg(state, instrument)
     if order.description.parts & HAS_ATTRIBUTES:
         book.own_terms(state, order).sent = given[0]
         terms_of(state, order).display = given.display
     # There may be no closing auction today, and an order for the close is not for that of another day.
-    if lasting in (DAY, AT_THE_CLOSE, GTD):
+    if lasting in (DAY, AT_THE_CLOSE) and state.level >= TRADING_DAYS:
+        book.mark_for_the_day(state, order)
+        if not instrument.rules[DAY_END]:
+            rules.plan_day_end(state, instrument)
+    elif lasting in (DAY, AT_THE_CLOSE, GTD):
         book.set_ending(state, order, given.expire_time or rules.next_midnight(state.time))
     if given.oco_leg:
         book.pair(state, order, check.oco_leg(state))
@@ -136,11 +154,25 @@ cdef inline void _give_terms(State* state, Order* order) noexcept:
     elif lasting in (AT_THE_OPENING, AT_THE_CLOSE):
         book.set_auction(state, order, OPENING_ONLY if lasting == AT_THE_OPENING else AUCTION_ONLY)
     elif given.stop_price:
-        order.self_trade = check.self_trade(&state.command)
-        order.description.flags |= WAITS
-        triggers.wait(state, order, check.stop_price(state, instrument))
-        if given.trail:
-            book.trail(state, order, instrument.last_price, check.trail_distance(given))
+        _wait(state, instrument, order)
+
+
+cdef inline void _wait(State* state, const Instrument* instrument, Order* order) noexcept:
+    """Let a new stop order wait."""
+    cdef const Attributes* given = &state.attributes
+    cdef Terms* terms = terms_of(state, order)
+    order.self_trade, terms.stop_price = check.self_trade(&state.command), check.stop_price(state, instrument)
+    order.description.flags |= WAITS
+    if order.balance and order.side == BUY and not order.price:
+        terms.hold_price = terms.stop_price
+    if given.flags & TAKE_PROFIT:
+        order.marks |= TAKES_PROFIT
+    if given.flags & ACTIVATION:
+        order.marks |= NOT_ACTIVE
+        terms.distance = check.trail_distance(given)
+    elif given.trail:
+        book.trail(state, order, instrument.last_price, check.trail_distance(given))
+    book.queue_stop(state, order, check.activation_price(given) or terms.stop_price)
 
 
 cdef inline void _enter(State* state, Order* order, uint8_t remainder) noexcept:
@@ -173,6 +205,7 @@ cdef inline void _amend(State* state) noexcept:
     elif command.type == REDUCE and command.quantity < order.leaves:
         book.lower(state, order, order.leaves - command.quantity)
         report.changed(state, order, EXEC_REPLACED, 0, command.orig_cl_ord_id)
+        book.lower_leg(state, order)
     else:
         book.cancel(state, order, REDUCED_TO_ZERO if command.type == REDUCE else 0, command.orig_cl_ord_id)
 
@@ -181,10 +214,11 @@ cdef inline void _replace(State* state, Order* order) noexcept:
     cdef const Command* command = &state.command
     # An order that has traded more than its new quantity ends as filled (FIX, order state changes D11 and D12).
     cdef int64_t leaves = max(check.leaves_after(command, order), 0)
-    cdef int64_t stop_price = -key_of(order.side, level_of(state, &order.place).key)
+    cdef int64_t waited_for = book.waits_for(state, order), stop_price = state.attributes.stop_price or waited_for
     # One that wants more or has another price queues again, as at CME and Binance.  A stop queues by its stop price.
     cdef bint keeps_place = 0 < leaves <= order.leaves and (
-        order.kind == WAITING or (command.price == order.price and not command.flags & LOSE_PLACE)
+        stop_price == waited_for if order.kind == WAITING
+        else command.price == order.price and not command.flags & LOSE_PLACE
     )
     if check.takes_a_name(command):
         names.rename_order(state, order, command.cl_ord_id)
@@ -195,8 +229,13 @@ cdef inline void _replace(State* state, Order* order) noexcept:
         book.leave(state, order)
         reserve.resize(state, order, leaves)
     if leaves:
-        order.price = command.price
+        reserve.reprice(state, order, command.price, check.new_hold_price(state, order))
+    else:
+        reserve.end_hold_of_leg(state, order)
+    if state.attributes.type:
+        terms_of(state, order).stop_price = terms_of(state, order).sent.stop_price = stop_price
     report.changed(state, order, EXEC_REPLACED, 0, command.orig_cl_ord_id)
+    book.lower_leg(state, order)
     if keeps_place:
         pass
     elif not leaves:
@@ -247,6 +286,11 @@ cdef inline void _set_rule(State* state) noexcept:
     if rule == PHASE:
         auction.begin_phase(state, instrument, value)
         return
+    if rule == END_DAY:
+        mass_cancel.end_day(state, instrument)
+        return
+    if rule in (CLOSED_AT, CALENDAR):
+        rules.renew_statistics(state, instrument, state.time, state.time)
     if rule != PRICE_STEP:
         rules.set_rule(state, instrument, rule, value)
         if rule == TOP_ORDER:
@@ -283,12 +327,8 @@ cdef inline void _set_limit(State* state) noexcept:
 
 cdef inline int64_t next_end(State* state) noexcept:
     """When the next order ends, or something else comes about by time, or 0."""
-    cdef int64_t first = _earlier(best_level(state, &state.endings).key, best_level(state, &state.timers).key)
-    return _earlier(first, rules.first_due(state).rules[DUE])
-
-
-cdef inline int64_t _earlier(int64_t time, int64_t other) noexcept:
-    return min(time, other) if time and other else time or other
+    cdef int64_t first = lower_of(best_level(state, &state.endings).key, best_level(state, &state.timers).key)
+    return lower_of(first, rules.due_time(rules.first_due(state)))
 
 
 cdef inline void _expire_next(State* state) noexcept:
@@ -302,7 +342,16 @@ cdef inline void _expire_next(State* state) noexcept:
         book.set_timer(state, account, 0)
         mass_cancel.begin(state, account, 0, 0)
     # Last of all: an order whose time has passed must not trade in an auction that begins now.
-    elif 0 < instrument.rules[DUE] <= state.time:
-        auction.begin_phase(state, instrument, rules.due_phase(instrument, state.time))
+    elif 0 < rules.due_time(instrument) <= state.time:
+        _go_on_with_day(state, instrument)
     else:
         state.tasks &= ~EXPIRING
+
+
+cdef inline void _go_on_with_day(State* state, Instrument* instrument) noexcept:
+    cdef int64_t phase = rules.due_phase(instrument, state.time) if 0 < instrument.rules[DUE] <= state.time else -1
+    # The close ends the day by itself, behind its auction.  In no other auction may orders of the day before trade.
+    if 0 < instrument.rules[DAY_END] <= state.time and phase != CLOSED:
+        mass_cancel.end_day(state, instrument)
+    else:
+        auction.begin_phase(state, instrument, phase)

@@ -11,18 +11,14 @@ from matchengine.exchange.kernel.ladder cimport Level, level_at
 from matchengine.exchange.kernel.state cimport *
 
 
-cdef inline void begin(State* state, int64_t wanted, uint8_t reason) noexcept:
-    """``reason`` is that for which the taker ends if it would get less."""
-    state.fill_check.wanted, state.fill_check.reason = wanted, reason
-    state.tasks |= CHECKING_FILL
-    _start(state, False)
-
-
 cdef inline void go_on(State* state) noexcept:
     cdef FillCheck* check = &state.fill_check
-    cdef bint is_enough = check.displayed + check.hidden >= <uint64_t> check.wanted
+    cdef uint64_t wanted = state.taker.min_quantity
+    cdef bint is_enough = check.displayed + check.hidden >= wanted
+    if not check.is_begun:
+        _start(state, False)
     # What hidden orders have is not sure before all orders of the owner have been ruled out.
-    if check.displayed >= <uint64_t> check.wanted or (is_enough and not check.is_wary):
+    elif check.displayed >= wanted or (is_enough and not check.is_wary):
         _end(state, True)
     elif check.order:
         _look_at_order(state)
@@ -37,7 +33,7 @@ cdef inline void go_on(State* state) noexcept:
 cdef inline void _start(State* state, bint is_wary) noexcept:
     cdef const Order* taker = order_at(state, state.taker.order)
     cdef FillCheck* check = &state.fill_check
-    check.is_wary, check.order = is_wary, 0
+    check.is_begun, check.is_wary, check.order = True, is_wary, 0
     check.displayed = check.hidden = 0
     _open(state, instrument_at(state, taker.instrument).groups[opposite(taker.side)])
     if state.taker.is_barred:
@@ -103,7 +99,8 @@ cdef inline void _end(State* state, bint is_enough) noexcept:
         _start(state, True)
         return
     state.tasks &= ~CHECKING_FILL
+    state.fill_check.is_begun = False
     if is_enough:
         state.tasks |= MATCHING
     else:
-        book.cancel(state, taker, state.fill_check.reason, 0)
+        book.cancel(state, taker, FOK_UNFILLED if state.command.how >> 4 == FOK else MIN_QUANTITY_UNFILLED, 0)

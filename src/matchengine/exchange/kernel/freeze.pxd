@@ -10,15 +10,16 @@ from libc.string cimport memcpy
 from matchengine.exchange.kernel cimport book, names
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport next_member
-from matchengine.exchange.kernel.pool cimport copy_pool, resized
+from matchengine.exchange.kernel.pool cimport Pool, copy_pool, resized
 from matchengine.exchange.kernel.records cimport *
+from matchengine.exchange.kernel.rules cimport statistics_at
 from matchengine.exchange.kernel.state cimport *
 
 # ``out[0]`` takes records, and ``out[1]`` the terms of orders, which come behind all records of a block.
 ctypedef uint32_t (*Writer)(const State* state, uint32_t slot, Output* out) noexcept
 
 cdef struct Numbered:
-    uint64_t order_id
+    uint64_t number
     uint32_t slot
 
 
@@ -33,6 +34,11 @@ cdef inline int copy_state(State* copy, const State* state) except -1:
     return 0
 
 
+cdef inline size_t size_at(const State* state, size_t size, size_t for_money) noexcept:
+    """That of a record at the level in force.  A Writer fills all of it, and the next record takes the end's place."""
+    return size if state.level >= BALANCES else size - for_money
+
+
 # --- instruments -----------------------------------------------------------------------------
 
 cdef inline uint32_t next_instrument(const State* state, uint32_t number) noexcept:
@@ -40,8 +46,8 @@ cdef inline uint32_t next_instrument(const State* state, uint32_t number) noexce
 
 
 cdef inline uint32_t statistics(const State* state, uint32_t number, Output* out) noexcept:
-    cdef const Statistics* today = &instrument_at(state, number).statistics
-    if today.open and today.day == state.time // A_DAY:
+    cdef Statistics today = statistics_at(state, instrument_at(state, number), state.time)
+    if today.open:
         (<SavedStatistics*> extend(out, sizeof(SavedStatistics)))[0] = SavedStatistics(
             number, today.open, today.high, today.low, today.volume
         )
@@ -66,6 +72,16 @@ cdef inline uint32_t steps(const State* state, uint32_t number, Output* out) noe
     cdef PriceStep step
     for step in instrument.steps[:instrument.step_count]:
         (<SavedStep*> extend(out, sizeof(SavedStep)))[0] = SavedStep(number, step.start, step.step)
+    return next_instrument(state, number)
+
+
+cdef inline uint32_t assets(const State* state, uint32_t number, Output* out) noexcept:
+    cdef const Assets* traded = &instrument_at(state, number).assets
+    if traded.base:
+        (<SavedAssets*> extend(out, sizeof(SavedAssets)))[0] = SavedAssets(
+            number, traded.base, traded.quote, account_at(state, traded.fee_account).number, traded.is_fee_received,
+            traded.max_fee, traded.base_per_lot, traded.quote_per_amount,
+        )
     return next_instrument(state, number)
 
 
@@ -98,12 +114,33 @@ cdef inline uint32_t limits(const State* state, uint32_t slot, Output* out) noex
 
 cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) noexcept:
     cdef const Position* position = position_at(state, slot)
-    (<SavedPosition*> extend(out, sizeof(SavedPosition)))[0] = SavedPosition(
+    (<SavedPosition*> extend(out, size_at(state, sizeof(SavedPosition), sizeof(Sum))))[0] = SavedPosition(
         account_at(state, position.account).number, position.instrument,
         position.max_order_quantity, position.max_order_notional, position.max_position,
         position.lots[BUY], position.notionals[BUY], position.lots[SELL], position.notionals[SELL], position.fees,
+        position.quote_fees,
     )
     return slot + 1 if slot < state.pools.positions.count else 0
+
+
+cdef inline int64_t sort_balances(State* copy) except -1:
+    """Link all balances by account and asset; returns the first."""
+    cdef uint32_t count = copy.pools.balances.count, slot = 0
+    cdef Numbered* numbered = <Numbered*> resized(NULL, (count + 1) * sizeof(Numbered))
+    cdef const Balance* balance
+    for slot in range(count):
+        balance = balance_at(copy, slot + 1)
+        numbered[slot] = Numbered(<uint64_t> account_at(copy, balance.account).number << 32 | balance.asset, slot + 1)
+    return _link_sorted(numbered, count, &copy.pools.balances, <char*> &balance_at(copy, 0).next)
+
+
+cdef inline uint32_t balances(const State* state, uint32_t slot, Output* out) noexcept:
+    cdef const Balance* balance = balance_at(state, slot)
+    if balance.free != 0 or balance.reserved != 0:
+        (<SavedBalance*> extend(out, sizeof(SavedBalance)))[0] = SavedBalance(
+            account_at(state, balance.account).number, balance.asset, balance.free, balance.reserved
+        )
+    return balance.next
 
 
 cdef inline uint32_t texts(const State* state, uint32_t slot, Output* out) noexcept:
@@ -115,32 +152,28 @@ cdef inline uint32_t texts(const State* state, uint32_t slot, Output* out) noexc
 
 # --- orders ----------------------------------------------------------------------------------
 
-cdef inline uint32_t first_of(const State* state, uint32_t number, uint8_t kind) noexcept:
-    """The first order of a kind in an instrument."""
-    cdef uint8_t side = book.first_side(kind)
-    cdef const Instrument* instrument = instrument_at(state, number)
-    return book.first_order(state, instrument, kind, side) or book.first_order(state, instrument, kind, opposite(side))
-
-
 cdef inline uint32_t orders(const State* state, uint32_t slot, Output* out) noexcept:
     """Those of one book, or its waiting stops."""
     cdef const Order* order = order_at(state, slot)
     cdef const Terms* terms = terms_of(state, order)
     cdef int64_t key = level_of(state, &order.place).key, cum = order.cum
     cdef SavedTerms more = SavedTerms(
-        terms.display, order.leaves - order.shown, 0, order.auction, order_at(state, terms.oco_leg).order_id
+        terms.display, order.leaves - order.shown, 0, order.auction, order_at(state, terms.oco_leg).order_id,
+        terms.hold_price,
     )
     if order.kind == WAITING:
         more.limit, more.choice = order.price, order.self_trade
-        # A stop that has been reached queues at another price than its own.
-        more.hidden = terms.stop_price if key != -key_of(order.side, terms.stop_price) else 0
-    if more.display or more.hidden or more.limit or more.choice or more.oco_leg:
-        (<SavedTerms*> extend(&out[1], sizeof(SavedTerms)))[0] = more
+        if order.marks & NOT_ACTIVE:
+            more.hidden = terms.distance
+        elif book.waits_for(state, order) != terms.stop_price:
+            more.hidden = terms.stop_price
+    if more.display or more.hidden or more.limit or more.choice or more.oco_leg or more.hold_price:
+        (<SavedTerms*> extend(&out[1], size_at(state, sizeof(SavedTerms), sizeof(int64_t))))[0] = more
         cum = -1 - cum
-    (<SavedOrder*> extend(out, sizeof(SavedOrder)))[0] = SavedOrder(
-        order.order_id, order.cl_ord_id, account_at(state, order.account).number, key, order.shown, cum
+    (<SavedOrder*> extend(out, size_at(state, sizeof(SavedOrder), 1)))[0] = SavedOrder(
+        order.order_id, order.cl_ord_id, account_at(state, order.account).number, key, order.shown, cum, order.marks
     )
-    return _next_of(state, order)
+    return book.following(state, order)
 
 
 cdef inline uint32_t first_hidden(const State* state, uint32_t after) noexcept:
@@ -148,18 +181,19 @@ cdef inline uint32_t first_hidden(const State* state, uint32_t after) noexcept:
     cdef uint32_t number
     for number in range(after + 1, state.pools.instruments.used):
         if instrument_at(state, number).hidden_orders:
-            return first_of(state, number, HIDDEN)
+            return book.first_of(state, instrument_at(state, number), HIDDEN, 0)
     return 0
 
 
 cdef inline uint32_t hidden_orders(const State* state, uint32_t slot, Output* out) noexcept:
     cdef const Order* order = order_at(state, slot)
     cdef const Terms* terms = terms_of(state, order)
-    (<SavedHiddenOrder*> extend(out, sizeof(SavedHiddenOrder)))[0] = SavedHiddenOrder(
+    (<SavedHiddenOrder*> extend(out, size_at(state, sizeof(SavedHiddenOrder), 1)))[0] = SavedHiddenOrder(
         order.order_id, order.cl_ord_id, account_at(state, order.account).number, order.instrument, order.price,
         terms.display, order.leaves, order.cum, terms.turn, terms.peg, terms.peg_offset, order.side, order.self_trade,
+        order.marks,
     )
-    return _next_of(state, order) or first_hidden(state, order.instrument)
+    return book.following(state, order) or first_hidden(state, order.instrument)
 
 
 cdef inline uint32_t endings(const State* state, uint32_t slot, Output* out) noexcept:
@@ -182,13 +216,6 @@ cdef inline uint32_t trails(const State* state, uint32_t slot, Output* out) noex
     return _next_entry(state, slot) or (first_trail(state, order.instrument, SELL) if order.side == BUY else 0)
 
 
-cdef inline uint32_t _next_of(const State* state, const Order* order) noexcept:
-    cdef uint32_t slot = book.next_order(state, order)
-    if slot or order.side != book.first_side(order.kind):
-        return slot
-    return book.first_order(state, instrument_at(state, order.instrument), order.kind, opposite(order.side))
-
-
 cdef inline uint32_t _next_entry(const State* state, uint32_t slot) noexcept:
     return next_member(&state.pools.ladders, &entry_at(state, slot).place)
 
@@ -206,13 +233,18 @@ cdef inline int64_t sort_by_id(State* copy) except -1:
             numbered[count] = Numbered(order_at(copy, slot).order_id, slot)
             count, slot = count + 1, order_at(copy, slot).older
             let_others_run(count)
+    return _link_sorted(numbered, count, &copy.pools.orders, <char*> &order_at(copy, 0).newer)
+
+
+cdef inline uint32_t _link_sorted(Numbered* numbered, size_t count, const Pool* pool, char* link) noexcept:
+    """Link rows by their numbers, which are freed; returns the first.  ``link`` is the field for that in row 0."""
+    cdef uint32_t slot = 0
     with nogil:
-        qsort(numbered, count, sizeof(Numbered), _by_id)
-    slot = 0
-    while count:
-        count -= 1
-        order_at(copy, numbered[count].slot).newer, slot = slot, numbered[count].slot
-        let_others_run(count)
+        qsort(numbered, count, sizeof(Numbered), _by_number)
+        while count:
+            count -= 1
+            (<uint32_t*> (link + <size_t> numbered[count].slot * pool.width))[0] = slot
+            slot = numbered[count].slot
     PyMem_Free(numbered)
     return slot
 
@@ -223,11 +255,11 @@ cdef inline uint32_t recorded(const State* state, uint32_t slot, Output* out) no
         order.order_id, order.leaves + order.cum, order.entry_time, order.update_time, order.description
     )
     if order.description.parts & HAS_NOTIONAL:
-        (<Notional*> extend(out, sizeof(Notional))).value = order.notional
+        (<Notional*> extend(out, sizeof(Notional)))[0] = order.notional
     if order.description.parts & HAS_ATTRIBUTES:
         (<Attributes*> extend(out, sizeof(Attributes)))[0] = terms_of(state, order).sent
     return order.newer
 
 
-cdef inline int _by_id(const void* one, const void* other) noexcept nogil:
-    return 1 if (<const Numbered*> one).order_id > (<const Numbered*> other).order_id else -1
+cdef inline int _by_number(const void* one, const void* other) noexcept nogil:
+    return 1 if (<const Numbered*> one).number > (<const Numbered*> other).number else -1

@@ -6,15 +6,18 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
-from matchengine.exchange.kernel cimport auction, book, commands, freeze, invariants, load, names, report, rules, texts
+from matchengine.exchange.kernel cimport (
+    auction, book, check, commands, freeze, invariants, load, names, pegs, report, rules, texts,
+)
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.ladder cimport Level, find_level, level_at
+from matchengine.exchange.kernel.ladder cimport Level, find_level, level_at, next_member
 from matchengine.exchange.kernel.pool cimport Pool, clear_pool, pool_bytes, resized, row_at, take_blank_row
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
 
 from bisect import bisect_right
 from itertools import chain, islice
+from operator import sub
 
 from matchengine.exchange import queries
 from matchengine.exchange.books import BatchOutcome
@@ -157,16 +160,16 @@ cdef class Kernel:
     def replace_instrument(self, uint32_t old, units, int64_t time):
         cdef State* state = &self.state
         cdef uint32_t slot, new = state.pools.instruments.used
-        values = [_exact(self.rule(old, rule), RULE_UNITS.get(rule, Unit.NONE), units) for rule in range(RULES)]
+        converted = {rule: _exact(self.rule(old, rule), unit, units) for rule, unit in RULE_UNITS.items()}
         steps = [[_exact(each, Unit.TICKS, units) for each in step] for step in self.price_steps(old)]
-        if min(chain(values, *steps)) < 0:
+        if min(chain(converted.values(), *steps)) < 0:
             return False
         # Each position has to fit before any of them changes.
         for is_changing in (False, True):
             for slot in range(1, state.pools.positions.used):
                 if position_at(state, slot).instrument == old:
                     numbers = _converted(_numbers_of(position_at(state, slot)), units)
-                    if min(numbers) < 0:
+                    if min(numbers[:len(POSITION_UNITS)]) < 0:
                         return False
                     if is_changing:
                         _set_numbers(position_at(state, slot), numbers)
@@ -174,8 +177,8 @@ cdef class Kernel:
                 if not slot % PIECE:
                     yield
         self.open_book(old)
-        for rule, value in enumerate(values):
-            rules.set_rule(state, instrument_at(state, new), rule, value)
+        for rule in range(RULES):
+            rules.set_rule(state, instrument_at(state, new), rule, converted.get(rule, self.rule(old, rule)))
         for start, step in steps:
             rules.add_step(instrument_at(state, new), start, step)
         day = self.day_statistics(old, time)
@@ -188,10 +191,99 @@ cdef class Kernel:
         return True
 
     def raise_level(self, int level, int64_t time):
+        cdef State* state = &self.state
+        cdef uint32_t number
+        cdef int before = state.level
         # Nodes know more or less of the open orders, depending on their last restore.  From now on all know the same.
-        if self.state.level < RECORDED_ORDERS <= level:
-            load.describe_all(&self.state, time)
-        self.state.level = level
+        if before < RECORDED_ORDERS <= level:
+            load.describe_all(state, time)
+        if before < TRADING_DAYS <= level:
+            self._renew_statistics(time, time)
+        state.level, state.time = level, time
+        if before < TRADING_DAYS <= level:
+            for number in range(1, state.pools.instruments.used):
+                rules.plan_day_end(state, instrument_at(state, number))
+
+    def turn_back(self, int64_t time, int64_t by):
+        cdef State* state = &self.state
+        cdef Instrument* instrument
+        cdef uint32_t slot = best_level(state, &state.timers).first, number
+        state.time = time
+        self._renew_statistics(time + by, time)
+        for number in range(1, state.pools.instruments.used):
+            instrument = instrument_at(state, number)
+            if instrument.rules[AUCTION_END]:
+                instrument.rules[AUCTION_END] = max(instrument.rules[AUCTION_END] - by, 1)
+            rules.plan(state, instrument)
+        timers = []
+        while slot:
+            timers.append((entry_at(state, slot).subject, max(book.key_of_entry(state, slot) - by, 1)))
+            slot = next_member(&state.pools.ladders, &entry_at(state, slot).place)
+        for number, (slot, time) in enumerate(timers, 1):
+            make_room(state)
+            book.set_timer(state, slot, time)
+            if not number % PIECE:
+                yield
+
+    cdef void _renew_statistics(self, int64_t time, int64_t now) noexcept:
+        cdef uint32_t number
+        for number in range(1, self.state.pools.instruments.used):
+            rules.renew_statistics(&self.state, instrument_at(&self.state, number), time, now)
+
+    # --- money -------------------------------------------------------------------------------
+
+    def set_assets(self, uint32_t instrument, assets):
+        cdef uint32_t fee_account = self._account(assets.fee_account)
+        names.listed_account(&self.state, fee_account)
+        self._instrument(instrument).assets = Assets(
+            assets.base, assets.quote, fee_account, assets.is_fee_received, assets.max_fee,
+            _sum(assets.base_per_lot).low, _sum(assets.quote_per_amount).low,
+        )
+
+    def assets(self, uint32_t instrument):
+        cdef const Assets* assets = &self._instrument(instrument).assets
+        if not assets.base:
+            return None
+        return queries.InstrumentAssets(
+            assets.base, assets.quote, integer_of(assets.base_per_lot), integer_of(assets.quote_per_amount),
+            assets.is_fee_received, assets.max_fee, account_at(&self.state, assets.fee_account).number,
+        )
+
+    def balance(self, uint32_t account, uint32_t asset):
+        cdef uint32_t slot = names.find_balance(&self.state, names.find_account(&self.state, account), asset)
+        cdef const Balance* balance = balance_at(&self.state, slot)
+        return queries.Balance(integer_of(balance.free), integer_of(balance.locked))
+
+    def all_balances(self):
+        cdef const Balance* balance
+        cdef uint32_t slot
+        for slot in range(1, self.state.pools.balances.used):
+            balance = balance_at(&self.state, slot)
+            amounts = integer_of(balance.free), integer_of(balance.locked), integer_of(balance.reserved)
+            yield account_at(&self.state, balance.account).number, balance.asset, *amounts
+
+    def post(self, uint32_t account, uint32_t asset, free_change, reserved_change):
+        cdef uint32_t slot = names.add_balance(&self.state, self._account(account), asset)
+        cdef uint128_t free = _sum(free_change).low, reserved = _sum(reserved_change).low
+        cdef Balance* balance = balance_at(&self.state, slot)
+        balance.free += free
+        balance.reserved += reserved
+        balance.locked += reserved
+
+    def next_sequence(self, uint32_t number):
+        cdef Account* account = names.listed_account(&self.state, self._account(number))
+        account.sequence += 1
+        return account.sequence
+
+    def has_room_for(self, uint32_t account):
+        return not check.is_one_too_many(&self.state, names.find_account(&self.state, account))
+
+    def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, fee, quote_fee):
+        cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)
+        changes = [lots, notional, 0, 0] if side == BUY else [0, 0, lots, notional]
+        numbers = [*map(sub, _numbers_of(position_at(&self.state, slot)), [*changes, fee, 0, 0, 0, quote_fee])]
+        if slot and min(numbers[:5]) >= 0:
+            _set_numbers(position_at(&self.state, slot), numbers)
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -221,6 +313,12 @@ cdef class Kernel:
             if state.pools.texts.count != before + count:
                 raise ValueError("snapshot: a block has an invalid or repeated client id")
             yield
+        for number, assets in reader.instrument_assets():
+            self.set_assets(number, assets)
+        for count, balance in enumerate(reader.balances(), 1):
+            self.post(*balance)
+            if not count % PIECE:
+                yield
 
     def _load_settings(self, reader):
         """Yields behind each record."""
@@ -248,28 +346,34 @@ cdef class Kernel:
 
     def load_orders(self, reader):
         cdef State* state = &self.state
-        cdef load.Previous previous = load.Previous(0, 0)
-        cdef size_t at
+        cdef load.Previous previous = load.Previous(0, 0, False)
+        cdef size_t at, size = freeze.size_at(state, sizeof(SavedHiddenOrder), 1)
+        cdef SavedHiddenOrder hidden
+        hidden.marks = 0
         for number, start, step in reader.steps():
             rules.add_step(self._instrument(number), start, step)
         state.last_turn = reader.turn()
         for block in reader.unseen():
-            for at in range(len(block) // sizeof(SavedHiddenOrder)):
-                load.hidden_order(state, <const SavedHiddenOrder*> <char*> block + at)
+            for at in range(len(block) // size):
+                memcpy(&hidden, <char*> block + at * size, size)
+                load.hidden_order(state, &hidden)
             yield
         legs = {}
         for is_stop, blocks in ((False, reader.orders), (True, reader.stops)):
             last = 0
             for number, orders, terms in blocks():
                 if number != last:
-                    last, previous.key = number, INT64_MIN
+                    last, previous = number, load.Previous(0, INT64_MIN, False)
                 self._load_block(number, is_stop, orders, terms, &previous, legs)
                 yield
         for at, (order_id, leg_id) in enumerate(legs.items(), 1):
             load.pair_legs(state, order_id, leg_id, legs.get(leg_id) == order_id)
             if not at % PIECE:
                 yield
-        previous = load.Previous(0, 0)
+        for at in range(1, state.pools.balances.used):
+            if balance_at(state, at).free + balance_at(state, at).locked >= MAX_AMOUNT_UNITS:
+                raise ValueError("snapshot: a balance is more than there can be")
+        previous = load.Previous(0, 0, False)
         for block in reader.endings():
             for at in range(len(block) // sizeof(SavedEnding)):
                 load.ending(state, <const SavedEnding*> <char*> block + at, &previous)
@@ -294,18 +398,23 @@ cdef class Kernel:
     cdef int _load_block(
         self, uint32_t number, bint is_stop, bytes orders, bytes all_terms, load.Previous* previous, dict legs
     ) except -1:
-        cdef const SavedOrder* saved = <const SavedOrder*> PyBytes_AS_STRING(orders)
-        cdef const SavedTerms* terms = <const SavedTerms*> PyBytes_AS_STRING(all_terms)
-        cdef const SavedTerms* end = terms + len(all_terms) // sizeof(SavedTerms)
-        for saved in saved[:len(orders) // sizeof(SavedOrder)]:
+        cdef size_t size = freeze.size_at(&self.state, sizeof(SavedOrder), 1), at, taken = 0
+        cdef size_t terms_size = freeze.size_at(&self.state, sizeof(SavedTerms), sizeof(int64_t))
+        cdef SavedOrder saved
+        cdef SavedTerms terms
+        saved.marks = terms.hold_price = 0
+        for at in range(len(orders) // size):
+            memcpy(&saved, <char*> orders + at * size, size)
             # The sign says that it has terms.
-            if saved.cum < 0 and terms == end:
-                load.refuse(saved.order_id, "lacks its terms")
-            load.queued_order(&self.state, number, is_stop, saved, terms if saved.cum < 0 else NULL, previous)
-            if saved.cum < 0 and terms.oco_leg:
-                legs[saved.order_id] = terms.oco_leg
-            terms += saved.cum < 0
-        if terms != end:
+            if saved.cum < 0:
+                if taken + terms_size > <size_t> len(all_terms):
+                    load.refuse(saved.order_id, "lacks its terms")
+                memcpy(&terms, <char*> all_terms + taken, terms_size)
+                taken += terms_size
+                if terms.oco_leg:
+                    legs[saved.order_id] = terms.oco_leg
+            load.queued_order(&self.state, number, is_stop, &saved, &terms if saved.cum < 0 else NULL, previous)
+        if taken != <size_t> len(all_terms):
             raise ValueError("snapshot: there are more terms than orders with terms")
         return 0
 
@@ -356,15 +465,15 @@ cdef class Kernel:
 
     def queue(self, uint32_t instrument, uint8_t side, uint64_t after, size_t most):
         cdef State* state = &self.state
-        cdef uint32_t slot = book.first_order(state, self._instrument(instrument), DISPLAYED, side)
+        cdef uint32_t slot = best_level(state, &self._instrument(instrument).book[side]).first
         if after:
-            slot = book.next_order(state, order_at(state, names.find_order_id(state, after)))
+            slot = next_member(&state.pools.ladders, &order_at(state, names.find_order_id(state, after)).place)
         cdef bytes found = PyBytes_FromStringAndSize(NULL, min(most, state.pools.orders.count) * sizeof(BookUpdate))
         cdef BookUpdate* updates = <BookUpdate*> PyBytes_AS_STRING(found)
         cdef size_t count = 0
         while slot and count < most:
             updates[count] = report.update_of(order_at(state, slot), ADDED, order_at(state, slot).shown)
-            count, slot = count + 1, book.next_order(state, order_at(state, slot))
+            count, slot = count + 1, next_member(&state.pools.ladders, &order_at(state, slot).place)
         return found[:count * sizeof(BookUpdate)]
 
     def auction_result(self, uint32_t number):
@@ -381,7 +490,7 @@ cdef class Kernel:
     def has_orders(self, uint32_t number):
         cdef const Instrument* instrument = self._instrument(number)
         cdef uint32_t outside = instrument.waiting_orders + instrument.hidden_orders
-        return outside != 0 or freeze.first_of(&self.state, number, DISPLAYED) != 0
+        return outside != 0 or book.first_of(&self.state, instrument, DISPLAYED, 0) != 0
 
     def book_sequence(self, uint32_t instrument):
         return self._instrument(instrument).sequence
@@ -397,9 +506,7 @@ cdef class Kernel:
         return [(instrument.steps[at].start, instrument.steps[at].step) for at in range(instrument.step_count)]
 
     def day_statistics(self, uint32_t instrument, int64_t time):
-        cdef Statistics today = self._instrument(instrument).statistics
-        if today.day != time // A_DAY:
-            return queries.DaySummary(0, 0, 0, 0)
+        cdef Statistics today = rules.statistics_at(&self.state, self._instrument(instrument), time)
         return queries.DaySummary(today.open, today.high, today.low, today.volume)
 
     def order_id(self, uint32_t account, uint64_t cl_ord_id):
@@ -421,12 +528,16 @@ cdef class Kernel:
         if not order.order_id:
             return None
         cdef uint8_t lasting = load.time_in_force(state, order, time)
-        cdef bint is_floating = order.kind == HIDDEN and terms.peg != FOR_CLOSE
+        cdef bint is_floating = order.kind == HIDDEN and pegs.is_peg(terms.peg)
+        cdef int64_t end = book.key_of_entry(state, order.ending)
+        if order.marks & FOR_THE_DAY:
+            end = instrument_at(state, order.instrument).rules[DAY_END]
         return queries.OpenOrder(
             order.order_id, account_at(state, order.account).number, order.cl_ord_id, order.instrument, order.side,
             order.price, order.leaves, order.cum, terms.stop_price, terms.peg + FLOATING if is_floating else 0,
-            terms.peg_offset, lasting, book.key_of_entry(state, order.ending) if lasting in (DAY, GTD) else 0,
-            terms.display, terms.distance, order.self_trade, order_at(state, terms.oco_leg).order_id,
+            terms.peg_offset, lasting, end if lasting in (DAY, GTD) else 0, terms.display, terms.distance,
+            order.self_trade, order_at(state, terms.oco_leg).order_id, order.marks & TAKES_PROFIT != 0,
+            book.waits_for(state, order) if order.marks & NOT_ACTIVE else 0,
         )
 
     def order_status(self, uint64_t order_id, uint64_t index):
@@ -495,28 +606,31 @@ cdef list _numbers_of(const Position* position):
     return [
         _integer(position.lots[BUY]), _integer(position.notionals[BUY]),
         _integer(position.lots[SELL]), _integer(position.notionals[SELL]), _integer(position.fees),
-        position.max_order_quantity, position.max_order_notional, position.max_position,
+        position.max_order_quantity, position.max_order_notional, position.max_position, _integer(position.quote_fees),
     ]
 
 
 cdef int _set_numbers(Position* position, list numbers) except -1:
     position.lots[BUY], position.notionals[BUY] = _sum(numbers[0]), _sum(numbers[1])
     position.lots[SELL], position.notionals[SELL], position.fees = _sum(numbers[2]), _sum(numbers[3]), _sum(numbers[4])
-    position.max_order_quantity, position.max_order_notional, position.max_position = numbers[5:]
+    position.max_order_quantity, position.max_order_notional, position.max_position = numbers[5:8]
+    position.quote_fees = _sum(numbers[8])
     return 0
 
 
 cdef object _integer(Sum total):
-    return <object> total.high << 128 | integer_of(total.low)
+    return <object> <int64_t> total.high << 128 | integer_of(total.low)
 
 
 cdef Sum _sum(number) except *:
-    cdef bytes packed = number.to_bytes(sizeof(Sum), "little")
+    cdef bytes packed = number.to_bytes(sizeof(Sum), "little", signed=True)
     return (<const Sum*> PyBytes_AS_STRING(packed))[0]
 
 
 cdef list _converted(list numbers, units):
-    return [_exact(numbers[at], POSITION_UNITS[at], units, MAX_SUM if at < 5 else INT64_MAX) for at in range(8)]
+    """Fees in the quote asset stay as they are."""
+    mosts = [MAX_SUM] * 5 + [INT64_MAX] * 3
+    return [_exact(number, unit, units, most) for number, unit, most in zip(numbers, POSITION_UNITS, mosts)] + numbers[8:]
 
 
 cdef object _exact(value, unit, units, most=INT64_MAX):
@@ -561,6 +675,9 @@ cdef class FrozenKernel:
         yield _count(state.pools.positions.count)
         yield from self._list(freeze.positions, state.pools.positions.count != 0, PLAIN)
         yield from self._list(freeze.texts, state.oldest_text, SIZED)
+        if state.level >= BALANCES:
+            yield from _counted(self._list(freeze.assets, instrument, PLAIN), sizeof(SavedAssets))
+            yield from _counted(self._list(freeze.balances, freeze.sort_balances(state), PLAIN), sizeof(SavedBalance))
 
     def orders(self):
         cdef State* state = &self.state
@@ -570,7 +687,7 @@ cdef class FrozenKernel:
         yield from self._list(freeze.hidden_orders, freeze.first_hidden(state, 0), COUNTED)
         for kind in (DISPLAYED, WAITING):
             for number in numbers:
-                yield from self._list(freeze.orders, freeze.first_of(state, number, kind), COUNTED)
+                yield from self._list(freeze.orders, book.first_of(state, instrument_at(state, number), kind, 0), COUNTED)
         yield from self._list(freeze.endings, best_level(state, &state.endings).first, COUNTED)
         for number in numbers:
             yield from self._list(freeze.trails, freeze.first_trail(state, number, BUY), COUNTED)
@@ -615,7 +732,8 @@ cdef class Blocks:
         self.is_done = count < (BLOCK_RECORDS if self.framing == COUNTED else 1)
         if self.framing == SIZED:
             return _count(len(records)) + records
-        cdef BlockHeader header = BlockHeader(count, len(terms) // sizeof(SavedTerms))
+        cdef size_t terms_size = freeze.size_at(&self.frozen.state, sizeof(SavedTerms), sizeof(int64_t))
+        cdef BlockHeader header = BlockHeader(count, len(terms) // terms_size)
         return (<char*> &header)[:sizeof(header)] + records + terms
 
 

@@ -51,6 +51,10 @@ cdef inline Level* best_of(const Ladders* ladders, const Ladder* ladder) noexcep
     return level_at(ladders, ladder.best)
 
 
+cdef inline Level* worst_of(const Ladders* ladders, const Ladder* ladder) noexcept:
+    return level_at(ladders, _outermost(ladders, ladder.root, 1))
+
+
 cdef inline uint32_t find_level(const Ladders* ladders, const Ladder* ladder, int64_t key) noexcept:
     cdef uint32_t slot = _nearest(ladders, ladder, key)
     return slot if level_at(ladders, slot).key == key else 0

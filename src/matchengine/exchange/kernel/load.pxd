@@ -3,7 +3,7 @@
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
-from matchengine.exchange.kernel cimport book, names, pegs, report, rules, triggers
+from matchengine.exchange.kernel cimport book, names, pegs, report, reserve, rules, triggers
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -12,6 +12,7 @@ from matchengine.exchange.kernel.state cimport *
 cdef struct Previous:
     uint64_t order_id
     int64_t key
+    bint is_inactive
 
 
 cdef inline int refuse(uint64_t order_id, str fault) except -1:
@@ -23,36 +24,74 @@ cdef inline Order* queued_order(
 ) except NULL:
     """Take in an order of a book, or a waiting stop.  ``terms`` is NULL if it has none; its OCO leg comes later."""
     cdef int64_t key = saved.key, price = key if key > 0 else -key
-    cdef uint8_t side = BUY if (key < 0) != is_stop else SELL
-    cdef SavedTerms given = terms[0] if terms else SavedTerms(0, 0, 0, 0, 0)
+    cdef bint is_inactive = saved.marks & NOT_ACTIVE != 0
+    # Stops that wait for falling prices have the keys of bids.
+    cdef uint8_t side = BUY if (key < 0) != (is_stop and not saved.marks & (TAKES_PROFIT | NOT_ACTIVE)) else SELL
+    cdef SavedTerms given = terms[0] if terms else SavedTerms(0, 0, 0, 0, 0, 0)
     cdef int64_t cum = -1 - saved.cum if terms else saved.cum, hidden = 0 if is_stop else given.hidden
-    if key in (0, INT64_MIN) or key < previous.key:
+    if key in (0, INT64_MIN) or (key < previous.key if is_inactive == previous.is_inactive else not is_inactive):
         refuse(saved.order_id, "is out of price order")
-    previous.key = key
-    if terms != NULL and not _can_be_terms(terms, is_stop, saved.shown):
+    previous.key, previous.is_inactive = key, is_inactive
+    if saved.marks & ~FOR_THE_DAY and not (is_stop and saved.marks & ~FOR_THE_DAY in (TAKES_PROFIT, NOT_ACTIVE)):
+        refuse(saved.order_id, "has impossible flags")
+    if terms != NULL and not _can_be_terms(terms, is_stop, saved):
         refuse(saved.order_id, "has impossible terms")
     if saved.shown <= 0 or hidden > INT64_MAX - saved.shown:
         refuse(saved.order_id, "has an impossible quantity")
     cdef Order* order = _open(
         state, saved.order_id, saved.account, saved.cl_ord_id, number, side, given.limit if is_stop else price,
-        saved.shown + hidden, cum,
+        saved.shown + hidden, cum, saved.marks,
     )
     if given.display:
         book.own_terms(state, order).display = given.display
     if is_stop:
-        if given.hidden and (price != triggers.any_price(side) or given.hidden == price):
-            refuse(saved.order_id, "cannot have been reached")
-        order.self_trade, book.own_terms(state, order).stop_price = given.choice, given.hidden or price
-        book.queue_stop(state, order, price)
-        return order
+        _stop(state, order, &given, price)
+    else:
+        _displayed(state, order, &given, saved.shown)
+    _lock(state, order)
+    return order
+
+
+cdef inline int _displayed(State* state, Order* order, const SavedTerms* given, int64_t shown) except -1:
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
     # While orders are collected, they may cross.
-    if rules.is_continuous(instrument_at(state, number)) and level_met(state, instrument_at(state, number), side, key):
-        refuse(saved.order_id, "crosses the book")
+    if rules.is_continuous(instrument) and level_met(state, instrument, order.side, key_of(order.side, order.price)):
+        refuse(order.order_id, "crosses the book")
     if given.choice:
         book.set_auction(state, order, given.choice)
-    order.shown = saved.shown
+    order.shown = shown
     book.queue_displayed(state, order)
-    return order
+    return 0
+
+
+cdef inline int _stop(State* state, Order* order, const SavedTerms* given, int64_t price) except -1:
+    cdef Terms* terms = book.own_terms(state, order)
+    order.self_trade, terms.stop_price, terms.hold_price = given.choice, given.hidden or price, given.hold_price
+    if order.marks & NOT_ACTIVE:
+        terms.distance = given.hidden
+        terms.stop_price = _is_distance(given.hidden) and pegs.trailed(order.side, price, given.hidden, state.level)
+    elif given.hidden and (price != triggers.any_price(book.reached_like(order)) or given.hidden == price):
+        refuse(order.order_id, "cannot have been reached")
+    if terms.stop_price <= 0:
+        refuse(order.order_id, "has no stop price")
+    if (given.hold_price != 0) != (order.balance != 0 and order.side == BUY and not order.price):
+        refuse(order.order_id, "lacks its hold price, or needs none")
+    book.queue_stop(state, order, price)
+    return 0
+
+
+cdef inline bint _is_distance(int64_t distance) noexcept:
+    return distance != 0 and distance > -pegs.WHOLE
+
+
+cdef inline int _lock(State* state, const Order* order) except -1:
+    """Snapshots have what is free, so a hold only adds to what is locked."""
+    cdef Balance* balance = balance_at(state, order.balance)
+    balance.locked += reserve.own_hold(state, order)
+    # Both legs of a pair count until they are linked.
+    if balance.locked >= 2 * MAX_AMOUNT_UNITS:
+        refuse(order.order_id, "holds more than there can be")
+    return 0
 
 
 cdef inline int pair_legs(State* state, uint64_t order_id, uint64_t leg_id, bint is_mutual) except -1:
@@ -61,20 +100,27 @@ cdef inline int pair_legs(State* state, uint64_t order_id, uint64_t leg_id, bint
     cdef Order* leg = order_at(state, names.find_order_id(state, leg_id))
     if not is_mutual or order.kind == leg.kind:
         refuse(order_id, "has an impossible OCO leg")
-    book.pair(state, order, leg)
+    if order.account != leg.account or order.instrument != leg.instrument or order.side != leg.side:
+        refuse(order_id, "has an OCO leg of another account, instrument or side")
+    if order_id < leg_id:
+        book.pair(state, order, leg)
+        balance_at(state, order.balance).locked -= smaller(reserve.own_hold(state, order), reserve.own_hold(state, leg))
     return 0
 
 
 cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except -1:
     cdef bint is_for_close = saved.peg == FOR_CLOSE and not saved.peg_offset and saved.display >= 0 and saved.limit
     cdef bint is_floating = pegs.can_float(saved.peg, saved.peg_offset) and not saved.display
+    cdef bint is_at_market = saved.peg == AT_MARKET and not (saved.peg_offset or saved.limit or saved.display)
     if not 0 < saved.instrument < state.pools.instruments.used or not BUY <= saved.side <= SELL or saved.limit < 0:
         refuse(saved.order_id, "has an impossible instrument, side or limit")
-    if saved.self_trade > DECREMENT or not (is_for_close or is_floating):
+    if saved.self_trade > DECREMENT or not (is_for_close or is_floating or is_at_market):
+        refuse(saved.order_id, "cannot be hidden with its terms")
+    if saved.marks & ~FOR_THE_DAY or (is_at_market and state.level < MARKET_AUCTIONS):
         refuse(saved.order_id, "cannot be hidden with its terms")
     cdef Order* order = _open(
         state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit,
-        saved.leaves, saved.cum,
+        saved.leaves, saved.cum, saved.marks,
     )
     cdef Terms* terms = book.own_terms(state, order)
     order.kind, order.self_trade = HIDDEN, saved.self_trade
@@ -83,7 +129,9 @@ cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except
     # A replica with another order of turns would trade otherwise than the rest.
     if not terms_of(state, order_at(state, order.place.before)).turn < saved.turn <= state.last_turn:
         refuse(saved.order_id, "is out of turn")
-    return 0
+    if is_floating and order.balance and order.side == BUY and not order.price:
+        refuse(saved.order_id, "has no price for its hold")
+    return _lock(state, order)
 
 
 cdef inline int ending(State* state, const SavedEnding* saved, Previous* previous) except -1:
@@ -93,7 +141,7 @@ cdef inline int ending(State* state, const SavedEnding* saved, Previous* previou
         refuse(saved.order_id, "cannot end at its time")
     if saved.time == previous.key and saved.order_id < previous.order_id:
         refuse(saved.order_id, "ends out of turn")
-    previous[0] = Previous(saved.order_id, saved.time)
+    previous[0] = Previous(saved.order_id, saved.time, False)
     book.set_ending(state, order, saved.time)
     return 0
 
@@ -102,9 +150,15 @@ cdef inline int trail(State* state, const SavedTrail* saved) except -1:
     make_room(state)
     cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
     cdef const Terms* terms = terms_of(state, order)
-    if order.kind != WAITING or terms.trail or saved.mark <= 0 or not saved.distance or saved.distance <= -pegs.WHOLE:
+    if order.kind != WAITING or terms.distance or order.marks & TAKES_PROFIT:
         refuse(saved.order_id, "cannot trail")
-    if pegs.trailed(order.side, saved.mark, saved.distance) != terms.stop_price:
+    if saved.mark <= 0 or not _is_distance(saved.distance):
+        refuse(saved.order_id, "has an impossible mark or distance")
+    # The stop price may be from a level that rounded down.
+    if terms.stop_price not in (
+        pegs.trailed(order.side, saved.mark, saved.distance, 0),
+        pegs.trailed(order.side, saved.mark, saved.distance, state.level),
+    ):
         refuse(saved.order_id, "has another stop price than its mark and its distance say")
     book.trail(state, order, saved.mark, saved.distance)
     return 0
@@ -112,7 +166,7 @@ cdef inline int trail(State* state, const SavedTrail* saved) except -1:
 
 cdef inline Order* _open(
     State* state, uint64_t order_id, uint32_t number, uint64_t cl_ord_id, uint32_t instrument, uint8_t side,
-    int64_t price, int64_t leaves, int64_t cum,
+    int64_t price, int64_t leaves, int64_t cum, uint8_t marks,
 ) except NULL:
     if not 0 < order_id <= state.last_order_id or not cl_ord_id:
         refuse(order_id, "has an id or a cl_ord_id that is out of bounds")
@@ -124,21 +178,25 @@ cdef inline Order* _open(
     cdef uint32_t account = names.add_account(state, number)
     cdef uint32_t position = names.find_position(state, account, instrument)
     cdef Order* order = book.open_order(state, order_id, account, cl_ord_id, instrument, side, price, leaves, position)
-    order.cum = cum
+    order.cum, order.marks = cum, marks
+    if marks & FOR_THE_DAY:
+        book.mark_for_the_day(state, order)
+    cdef uint32_t asset = names.paying_asset(instrument_at(state, instrument), side)
+    order.balance = asset and names.add_balance(state, account, asset)
     return order
 
 
-cdef inline bint _can_be_terms(const SavedTerms* terms, bint is_stop, int64_t shown) noexcept:
+cdef inline bint _can_be_terms(const SavedTerms* terms, bint is_stop, const SavedOrder* saved) noexcept:
     # Terms without any content would be a second form of a plain order, with another hash.
-    if not (terms.display or terms.hidden or terms.limit or terms.choice or terms.oco_leg):
+    if not (terms.display or terms.hidden or terms.limit or terms.choice or terms.oco_leg or terms.hold_price):
         return False
-    if terms.display < 0 or terms.hidden < 0 or terms.limit < 0:
+    if terms.display < 0 or terms.limit < 0 or terms.hold_price < 0:
         return False
     if is_stop:
         return 0 <= terms.choice <= DECREMENT
-    if terms.limit or terms.choice not in (0, AUCTION_ONLY, OPENING_ONLY):
+    if terms.hidden < 0 or terms.limit or terms.hold_price or terms.choice not in (0, AUCTION_ONLY, OPENING_ONLY):
         return False
-    return shown <= terms.display or not (terms.display or terms.hidden)
+    return saved.shown <= terms.display or not (terms.display or terms.hidden)
 
 
 # --- what full reports say about open orders -------------------------------------------------
@@ -155,7 +213,7 @@ cdef inline Py_ssize_t recorded(State* state, const char* start, size_t left, Pr
     previous.order_id = saved.order_id
     order.entry_time, order.update_time, order.description = saved.entry_time, saved.update_time, saved.description
     if saved.description.parts & HAS_NOTIONAL:
-        order.notional = (<const Notional*> (saved + 1)).value
+        order.notional = (<const Notional*> (saved + 1))[0]
     if saved.description.parts & HAS_ATTRIBUTES:
         book.own_terms(state, order).sent = (<const Attributes*> (start + _size_of(saved.description)))[-1]
     if not _can_be_recorded(order, &terms_of(state, order).sent):
@@ -179,9 +237,9 @@ cdef inline bint _can_be_recorded(const Order* order, const Attributes* sent) no
     if how.parts & ~(HAS_NOTIONAL | HAS_ATTRIBUTES | LACKS_FILLS):
         return False
     # No order trades more than 2^63 lots at 2^63 ticks.
-    if how.parts & HAS_NOTIONAL and (how.parts & LACKS_FILLS or not order.notional or order.notional >> 126):
+    if how.parts & HAS_NOTIONAL and (how.parts & LACKS_FILLS or not order.notional.value or order.notional.value >> 126):
         return False
-    return not how.parts & HAS_ATTRIBUTES or (sent.type == TERMS and not sent.reserved)
+    return not how.parts & HAS_ATTRIBUTES or sent.type == TERMS
 
 
 cdef inline int describe_all(State* state, int64_t time) except -1:
@@ -201,13 +259,17 @@ cdef inline int describe_all(State* state, int64_t time) except -1:
 cdef inline uint8_t time_in_force(const State* state, const Order* order, int64_t time) noexcept:
     """That of an open order as the books know it: one that ends at the next midnight is for the day."""
     cdef int64_t end = book.key_of_entry(state, order.ending)
+    cdef bint is_for_the_day = order.marks & FOR_THE_DAY
     if order.auction == OPENING_ONLY:
         return AT_THE_OPENING
     # Below machine level 4, an order was for whichever auction came next, and had no end.
-    if order.auction and not end and instrument_at(state, order.instrument).rules[PHASE] != CLOSING_AUCTION:
-        return AT_THE_OPENING
+    if order.auction and not end and not is_for_the_day:
+        if instrument_at(state, order.instrument).rules[PHASE] != CLOSING_AUCTION:
+            return AT_THE_OPENING
     if order.auction or (order.kind == HIDDEN and terms_of(state, order).peg == FOR_CLOSE):
         return AT_THE_CLOSE
+    if is_for_the_day:
+        return DAY
     return GTC if not end else DAY if end % A_DAY == 0 and end - time <= A_DAY else GTD
 
 
@@ -215,7 +277,7 @@ cdef inline void _describe(State* state, Order* order, int64_t time) noexcept:
     cdef const Terms* terms = terms_of(state, order)
     cdef const Order* leg = order_at(state, terms.oco_leg)
     cdef Attributes sent
-    order.entry_time = order.update_time = order.notional = 0
+    order.entry_time = order.update_time = order.notional.value = 0
     order.description = Description(
         LACKS_FILLS if order.cum else 0, LIMIT, time_in_force(state, order, time), order.self_trade * SELF_TRADE
     )

@@ -2,7 +2,7 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, names, pegs, report, reserve, rules, settle
+from matchengine.exchange.kernel cimport book, money, names, pegs, report, reserve, rules, settle
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
 from matchengine.exchange.kernel.pegs cimport Quote
@@ -20,38 +20,51 @@ cdef inline void enter(State* state, Order* order, uint8_t self_trade, uint8_t r
             book.rest(state, order)
             return
     if _may_trade(state, instrument, order.side, limit_key(order.side, price)):
-        aim(state, order, price, self_trade, remainder)
-        state.tasks |= MATCHING
+        begin(state, order, price, self_trade, remainder)
     elif remainder:
         book.cancel(state, order, remainder, 0)
     else:
         book.rest(state, order)
 
 
-cdef inline void aim(State* state, const Order* order, int64_t price, uint8_t self_trade, uint8_t remainder) noexcept:
-    """Make an order the taker, and find how far it may go towards ``price`` (0: any).  MATCHING lets it trade."""
-    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+cdef inline void begin(State* state, const Order* order, int64_t price, uint8_t self_trade, uint8_t remainder) noexcept:
+    """Make an order the taker, up to ``price`` (0: any).  The caller may add to ``state.taker`` within this unit."""
     cdef Taker* taker = &state.taker
+    taker.order, taker.price, taker.self_trade, taker.remainder = slot_of(state, order), price, self_trade, remainder
+    taker.first_price = taker.shared = taker.min_quantity = taker.budget = 0
+    taker.sharer = taker.may_wait = 0
+    state.tasks |= AIMING
+
+
+cdef inline void aim(State* state) noexcept:
+    """Find how far the taker may go."""
+    cdef Taker* taker = &state.taker
+    cdef const Order* order = order_at(state, taker.order)
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
     cdef uint8_t side = order.side
-    taker.order, taker.self_trade, taker.remainder = slot_of(state, order), self_trade, remainder
-    taker.first_price = taker.shared = taker.sharer = 0
-    taker.limit = taker.ceiling = limit_key(side, price)
-    taker.band = rules.banded(instrument, side, taker.limit, instrument.last_price)
+    taker.limit = taker.ceiling = taker.funded = limit_key(side, taker.price)
     # The other makers are further from the taker's limit, so only the best one can be too good.
     cdef const Level* best = level_met(state, instrument, side, taker.limit)
     taker.is_barred = best and rules.banded(instrument, opposite(side), best.key, instrument.last_price) != best.key
-    taker.reach = taker.band
-    if not price:
+    if taker.is_barred and instrument.rules[CANCEL_BEYOND_BAND] and state.level >= CANCELLED_OUTLIERS:
+        # No auction would ever take it away, and it would bar all takers.
+        book.cancel(state, order_at(state, best.first), BEYOND_BAND, 0)
+        return
+    taker.reach = taker.band = rules.banded(instrument, side, taker.limit, instrument.last_price)
+    if not taker.price:
         # A sell has been valued at the best bid, and its prices only fall from there.
         if side == BUY:
             taker.ceiling = -rules.highest_price(state, order)
+        if taker.min_quantity and _pays_as_it_goes(order):
+            taker.funded = -money.affordable(instrument, balance_at(state, order.balance).free // order.leaves, 1)
         taker.reach = rules.within(
-            side, max(taker.band, taker.ceiling), best_price(state, instrument, opposite(side)),
+            side, max(taker.band, taker.ceiling, taker.funded), best_price(state, instrument, opposite(side)),
             instrument.rules[COLLAR],
         )
     # What the taker does to the best prices does not move the orders that it meets.
     if instrument.hidden_orders:
         taker.market = pegs.market_of(state, instrument)
+    state.tasks ^= AIMING | (CHECKING_FILL if taker.min_quantity else MATCHING)
 
 
 cdef inline void go_on(State* state) noexcept:
@@ -59,23 +72,56 @@ cdef inline void go_on(State* state) noexcept:
     cdef Taker* taker = &state.taker
     cdef Order* order = order_at(state, taker.order)
     cdef Instrument* instrument = instrument_at(state, order.instrument)
-    cdef Level* level = level_met(state, instrument, order.side, taker.reach)
+    cdef Quote maker = _next_maker(state, instrument, order)
+    if maker.order == NULL:
+        if level_met(state, instrument, order.side, taker.limit):
+            _stop_at_rule(state, instrument, order)
+        _finish(state, instrument, order)
+        return
+    cdef int64_t price = key_of(maker.order.side, maker.key), most = _most_at(state, instrument, order, price)
+    if not most:
+        pass
+    elif instrument.rules[PRO_RATA] and maker.order.kind == DISPLAYED and maker.key != taker.shared:
+        _share(state, instrument, order, level_of(state, &maker.order.place), most)
+    elif _is_prevented(state, order, maker.order):
+        _prevent(state, order, maker.order)
+    else:
+        _trade(state, order, maker.order, price, min(most, maker.order.shown))
+    if not most or not order.leaves:
+        _finish(state, instrument, order)
+
+
+cdef inline Quote _next_maker(State* state, const Instrument* instrument, const Order* order) noexcept:
+    cdef const Level* level = level_met(state, instrument, order.side, state.taker.reach)
     cdef Quote hidden
-    if order.leaves and not taker.is_barred:
-        if instrument.hidden_orders:
-            hidden = pegs.first_hidden(state, instrument, &taker.market, opposite(order.side))
-            # At one price, displayed orders trade first.
-            if hidden.order and hidden.key + taker.reach <= 0 and (level == NULL or hidden.key < level.key):
-                _meet(state, order, hidden.order, key_of(hidden.order.side, hidden.key))
-                return
-        if level != NULL and instrument.rules[PRO_RATA] and level.key != taker.shared:
-            _share(state, instrument, order, level)
-            return
-        if level:
-            _meet(state, order, order_at(state, level.first), order_at(state, level.first).price)
-            if order.leaves:
-                return
-    _finish(state, instrument, order)
+    if state.taker.is_barred:
+        return Quote(NULL, 0)
+    if instrument.hidden_orders:
+        hidden = pegs.first_hidden(state, instrument, &state.taker.market, opposite(order.side))
+        # At one price, displayed orders trade first.
+        if hidden.order and hidden.key + state.taker.reach <= 0 and (level == NULL or hidden.key < level.key):
+            return hidden
+    return Quote(order_at(state, level.first), level.key) if level else Quote(NULL, 0)
+
+
+cdef inline int64_t _most_at(State* state, const Instrument* instrument, Order* order, int64_t price) noexcept:
+    """How much the taker can trade at a price, by its budget and its funds; with 0, it ends."""
+    cdef Taker* taker = &state.taker
+    cdef int64_t most = order.leaves
+    if taker.budget:
+        most = min(most, (taker.budget - <int64_t> order.notional.value) // price)
+        if most < order.leaves and (most or order.cum):
+            reserve.resize(state, order, most)
+            report.changed(state, order, EXEC_RESTATED, 0, 0)
+    if most and _pays_as_it_goes(order):
+        most = min(most, money.affordable(instrument, balance_at(state, order.balance).free, price))
+        taker.remainder = taker.remainder if most else INSUFFICIENT_FUNDS
+    return most
+
+
+cdef inline bint _pays_as_it_goes(const Order* order) noexcept:
+    """Whether a taker holds nothing."""
+    return order.balance and order.side == BUY and not order.price
 
 
 cdef inline bint _may_trade(const State* state, const Instrument* instrument, uint8_t side, int64_t key) noexcept:
@@ -98,13 +144,6 @@ cdef inline bint _is_prevented(const State* state, const Order* order, const Ord
     return state.taker.self_trade and names.is_one_owner(state, order, maker)
 
 
-cdef inline void _meet(State* state, Order* order, Order* maker, int64_t price) noexcept:
-    if _is_prevented(state, order, maker):
-        _prevent(state, order, maker)
-    else:
-        _trade(state, order, maker, price, min(order.leaves, maker.shown))
-
-
 cdef inline void _trade(State* state, Order* order, Order* maker, int64_t price, int64_t quantity) noexcept:
     state.taker.first_price = state.taker.first_price or price
     settle.trade(state, order, maker, price, quantity, False)
@@ -120,18 +159,22 @@ cdef inline void _prevent(State* state, Order* order, Order* maker) noexcept:
     if choice == DECREMENT and common < order.leaves:
         reserve.resize(state, order, order.leaves - common)
         report.changed(state, order, EXEC_RESTATED, SELF_TRADE_PREVENTED, 0)
+        book.lower_leg(state, order)
     elif choice != CANCEL_OLDEST:
-        report.ended(state, order, EXEC_CANCELED, SELF_TRADE_PREVENTED, 0)
+        book.report_end(state, order, EXEC_CANCELED, SELF_TRADE_PREVENTED, 0)
         reserve.resize(state, order, 0)
     if choice == DECREMENT and common < maker.leaves:
         book.lower(state, maker, maker.leaves - common)
         report.changed(state, maker, EXEC_RESTATED, SELF_TRADE_PREVENTED, 0)
+        book.lower_leg(state, maker)
     elif choice != CANCEL_NEWEST:
         book.cancel(state, maker, SELF_TRADE_PREVENTED, 0)
 
 
-cdef inline void _share(State* state, const Instrument* instrument, Order* order, const Level* level) noexcept:
-    """Give the next order of a level its share of the taker; what is left then is for the oldest, as elsewhere.
+cdef inline void _share(
+    State* state, const Instrument* instrument, Order* order, const Level* level, int64_t most
+) noexcept:
+    """Give the next order of a level its share of ``most``; what is left then is for the oldest, as elsewhere.
 
     The algorithm is CME's C: shares are rounded down, and small ones are left out.  With TOP_ORDER it is A: the order
     that has made the price trades before, by itself.
@@ -143,12 +186,12 @@ cdef inline void _share(State* state, const Instrument* instrument, Order* order
             maker.order_id == <uint64_t> instrument.rules[TOP_BID if maker.side == BUY else TOP_ASK]
             and not _is_prevented(state, order, maker)
         ):
-            _trade(state, order, maker, maker.price, min(order.leaves, maker.shown))
+            _trade(state, order, maker, maker.price, min(most, maker.shown))
             return
-        if <uint128_t> order.leaves >= level.shown:
+        if <uint128_t> most >= level.shown:
             taker.shared = level.key  # all of them will be filled
             return
-        taker.share_of, taker.share_total = order.leaves, level.shown
+        taker.share_of, taker.share_total = most, level.shown
     taker.sharer = maker.place.behind
     if not taker.sharer:
         taker.shared = level.key
@@ -156,15 +199,13 @@ cdef inline void _share(State* state, const Instrument* instrument, Order* order
     # There can be at most MAX_SHARES of this size.
     if share > (taker.share_of - 1) // MAX_SHARES and share >= instrument.rules[MIN_SHARE]:
         if not _is_prevented(state, order, maker):
-            _trade(state, order, maker, maker.price, share)
+            _trade(state, order, maker, maker.price, min(share, most))
 
 
 cdef inline void _finish(State* state, Instrument* instrument, Order* order) noexcept:
     """What becomes of a taker that meets no more orders."""
     cdef Taker* taker = &state.taker
     state.tasks &= ~MATCHING
-    if order.leaves and level_met(state, instrument, order.side, taker.limit):
-        _stop_at_rule(state, instrument, order)
     if not order.leaves:
         book.close_order(state, order)
     else:
@@ -181,19 +222,24 @@ cdef inline void _finish(State* state, Instrument* instrument, Order* order) noe
         taker.first_price = 0  # a stop that comes later must not be compared with it
 
 
-cdef inline void _stop_at_rule(State* state, Instrument* instrument, const Order* order) noexcept:
+cdef inline void _stop_at_rule(State* state, Instrument* instrument, Order* order) noexcept:
     """Only a rule keeps the taker from the next order: begin a volatility auction, or cancel the rest."""
     cdef Taker* taker = &state.taker
-    # The band ends all trading, the collar only this order, so the band is asked first.
+    # The band ends all trading, the others only this order, so the band is asked first.
     if not taker.is_barred and level_met(state, instrument, order.side, taker.band):
-        if level_met(state, instrument, order.side, taker.ceiling):
-            taker.remainder = BEYOND_COLLAR
-        else:
+        if not level_met(state, instrument, order.side, taker.ceiling):
             taker.remainder = AMOUNT_OUT_OF_LIMITS
+        elif not level_met(state, instrument, order.side, taker.funded):
+            taker.remainder = INSUFFICIENT_FUNDS
+        else:
+            taker.remainder = BEYOND_COLLAR
     elif order.kind == HIDDEN:
         pass  # it waits behind the other side of the book
-    elif taker.remainder or instrument.rules[CANCEL_BEYOND_BAND]:
+    elif (taker.remainder and not taker.may_wait) or instrument.rules[CANCEL_BEYOND_BAND]:
         # An auction would not have the taker in it, and without it nothing crosses.
         taker.remainder = BEYOND_BAND
     else:
         rules.set_phase(state, instrument, VOLATILITY_AUCTION)
+        if taker.may_wait:
+            order.kind, order.self_trade, taker.remainder = HIDDEN, taker.self_trade, 0
+            book.own_terms(state, order).peg = AT_MARKET

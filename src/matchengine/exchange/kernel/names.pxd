@@ -1,6 +1,6 @@
-# Finds orders, accounts and positions by what they are called.  What is not found has the slot 0.
+# Finds orders, accounts, positions and balances by what they are called.  What is not found has the slot 0.
 
-from libc.stdint cimport uint32_t, uint64_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.pool cimport add_to_index, first_with, next_with, remove_from_index, take_blank_row
@@ -118,6 +118,31 @@ cdef inline void move_position(State* state, uint32_t slot, uint32_t instrument)
     remove_from_index(&state.positions_by_owner, slot)
     position_at(state, slot).instrument = instrument
     add_to_index(&state.positions_by_owner, slot, code_of(state, position_at(state, slot).account, instrument))
+
+
+# --- balances --------------------------------------------------------------------------------
+
+cdef inline uint32_t find_balance(const State* state, uint32_t account, uint32_t asset) noexcept:
+    """``account`` is a slot."""
+    cdef uint32_t slot = first_with(&state.balances_by_owner, code_of(state, account, asset))
+    while slot and (balance_at(state, slot).account != account or balance_at(state, slot).asset != asset):
+        slot = next_with(&state.balances_by_owner, slot)
+    return slot
+
+
+cdef inline uint32_t add_balance(State* state, uint32_t account, uint32_t asset) noexcept:
+    """The slot of a balance, which may be new."""
+    cdef uint32_t slot = find_balance(state, account, asset)
+    if not slot:
+        slot = take_blank_row(&state.pools.balances)
+        balance_at(state, slot).account, balance_at(state, slot).asset = account, asset
+        add_to_index(&state.balances_by_owner, slot, code_of(state, account, asset))
+    return slot
+
+
+cdef inline uint32_t paying_asset(const Instrument* instrument, uint8_t side) noexcept:
+    """0 in an instrument without assets."""
+    return instrument.assets.quote if side == BUY else instrument.assets.base
 
 
 # --- limits ----------------------------------------------------------------------------------

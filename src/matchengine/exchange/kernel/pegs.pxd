@@ -80,11 +80,12 @@ cdef inline Quote first_hidden(State* state, const Instrument* instrument, const
     return first
 
 
-cdef inline int64_t trailed(uint8_t side, int64_t mark, int64_t distance) noexcept:
+cdef inline int64_t trailed(uint8_t side, int64_t mark, int64_t distance, int level) noexcept:
     """The stop price at a distance from a mark, or 0 if there is none."""
+    cdef int64_t rounding = WHOLE - 1 if level >= ROUNDED_UP_TRAILS else 0
     if distance < 0:
         # In two steps, because the product may exceed 64 bits.
-        distance = mark // WHOLE * -distance + mark % WHOLE * -distance // WHOLE
+        distance = mark // WHOLE * -distance + (mark % WHOLE * -distance + rounding) // WHOLE
     if side == SELL:
         return mark - distance if distance < mark else 0
     return mark + distance if mark and distance <= INT64_MAX - mark else 0

@@ -24,8 +24,9 @@ cdef packed struct Command:
     int64_t price, quantity
 
 cdef packed struct Attributes:
-    uint8_t type, trail, peg, reserved
+    uint8_t type, trail, peg, flags
     int32_t peg_offset
+    # With ACTIVATION, ``min_quantity`` is the activation price.
     int64_t stop_price, display, min_quantity, expire_time
     uint64_t oco_leg
 
@@ -71,7 +72,26 @@ cdef packed struct Booking:
     uint128_t fee
     Sum position
 
+cdef packed struct ReportedBalance:
+    uint32_t asset, reserved
+    uint128_t free, locked
+
+cdef packed struct Settlement:
+    uint128_t paid, received
+    int128_t fee
+    uint32_t fee_asset, received_asset
+    uint128_t free, locked
+
+cdef packed struct Movement:
+    int128_t amount
+    uint8_t kind, source_size
+    uint16_t reserved
+    uint32_t other_account
+    uint64_t number
+    char source[16]
+
 # --- snapshots, as matchengine.exchange.snapshot describes them ------------------------------
+# Below the level BALANCES, a record ends before the fields behind its comment "money".
 
 cdef packed struct BlockHeader:
     uint16_t records, terms
@@ -102,16 +122,32 @@ cdef packed struct SavedPosition:
     uint32_t account, instrument
     int64_t max_order_quantity, max_order_notional, max_position
     Sum bought, bought_notional, sold, sold_notional, fees
+    # money
+    Sum quote_fees
+
+cdef packed struct SavedAssets:
+    uint32_t instrument, base, quote, fee_account, is_fee_received, max_fee
+    uint128_t base_per_lot, quote_per_amount
+
+cdef packed struct SavedBalance:
+    uint32_t account, asset
+    uint128_t free, reserved
 
 cdef packed struct SavedOrder:
     uint64_t order_id, cl_ord_id
     uint32_t account
     int64_t key, shown, cum
+    # money
+    uint8_t marks
 
 cdef packed struct SavedTerms:
+    # A stop has in ``hidden`` its own stop price once it was reached, or its distance while it is not active.
     int64_t display, hidden, limit
+    # A SelfTrade for a stop, and AUCTION_ONLY or OPENING_ONLY for an order of the book.
     int32_t choice
     uint64_t oco_leg
+    # money
+    int64_t hold_price
 
 cdef packed struct SavedHiddenOrder:
     uint64_t order_id, cl_ord_id
@@ -120,6 +156,8 @@ cdef packed struct SavedHiddenOrder:
     uint8_t peg
     int8_t peg_offset
     uint8_t side, self_trade
+    # money
+    uint8_t marks
 
 cdef packed struct SavedEnding:
     uint64_t order_id
@@ -148,11 +186,19 @@ cdef inline Sum difference(const Sum* total, const Sum* other) noexcept:
     return result
 
 
+cdef inline uint128_t smaller(uint128_t one, uint128_t other) noexcept:
+    return one if one < other else other
+
+
+cdef inline uint128_t larger(uint128_t one, uint128_t other) noexcept:
+    return one if one > other else other
+
+
 cdef inline bint has_any(const Attributes* attributes) noexcept:
     """Whether a record sets an attribute."""
     return (
         attributes.trail or attributes.peg or attributes.peg_offset or attributes.stop_price or attributes.display
-        or attributes.min_quantity or attributes.expire_time or attributes.oco_leg
+        or attributes.min_quantity or attributes.expire_time or attributes.oco_leg or attributes.flags
     )
 
 

@@ -16,12 +16,13 @@ cdef enum:
     # The flags of a command that full reports repeat.
     CHOICES = SELF_TRADE_BITS | POST_ONLY
 
-# One side of a trade.  ``position`` is NULL unless the fill is booked.
+# One side of a trade.  ``position`` is NULL unless the fill is booked, with ``fee``.  ``settlement`` needs assets.
 cdef struct Fill:
     int64_t price, quantity
     uint8_t liquidity
     const Position* position
     uint128_t fee
+    Settlement settlement
 
 
 # --- orders ----------------------------------------------------------------------------------
@@ -44,6 +45,23 @@ cdef inline void filled(State* state, Order* order, const Fill* fill) noexcept:
     cdef Report* report = _about(state, _next_report(state), order, EXEC_TRADE, reason, 0)
     report.trade_id, report.last_px, report.last_qty = state.last_trade_id, fill.price, fill.quantity
     _publish(state, report, order, fill)
+
+
+cdef inline void fee_collected(State* state, const Balance* fees, const Order* payer, int128_t fee) noexcept:
+    """Tell the fee account.  That is in no answer, and no report about the instrument."""
+    cdef uint64_t sequence = _number(state, fees.account, 0)
+    if not state.is_recorded:
+        return
+    cdef FullReport* full = <FullReport*> state.full_reports.end
+    memset(full, 0, MAX_FULL_BYTES)
+    full.report.exec_type, full.report.command = EXEC_MOVEMENT, state.command_position
+    full.report.instrument, full.report.account = payer.instrument, account_at(state, fees.account).number
+    full.report.trade_id, full.sequence, full.index, full.time = state.last_trade_id, sequence, state.index, state.time
+    full.description.parts = HAS_BALANCE | HAS_MOVEMENT
+    cdef Movement* movement = <Movement*> _write_balance(<char*> (full + 1), fees)
+    movement.amount, movement.kind, movement.other_account = fee, MOVEMENT_FEE, account_at(state, payer.account).number
+    full.size = <char*> (movement + 1) - <char*> full
+    state.full_reports.end += full.size
 
 
 cdef inline char* write_status(const State* state, char* out, const Order* order, uint64_t index) noexcept:
@@ -69,6 +87,7 @@ cdef inline void rejected(State* state, uint8_t reason) noexcept:
     cdef const Command* command = &state.command
     cdef Report* report = _about_command(state, EXEC_REJECTED, STATUS_REJECTED, reason)
     report.side, report.price = command.side if command.side <= SELL else 0, command.price
+    _add_shortfall(state, report)
     cdef Order sent = order_at(state, 0)[0]
     if command.type == NEW:
         sent.description, sent.leaves, sent.entry_time = description_of(state), command.quantity, state.time
@@ -83,6 +102,7 @@ cdef inline void amendment_rejected(State* state, const Order* order, uint8_t re
     else:
         report = _about(state, _next_report(state), order, EXEC_CANCEL_REJECTED, reason, state.command.orig_cl_ord_id)
         report.cl_ord_id = state.command.cl_ord_id
+        _add_shortfall(state, report)
     _record(state, report, 0, order, &terms_of(state, order).sent, NULL)
 
 
@@ -94,6 +114,16 @@ cdef inline void all_canceled(
     report.account, report.instrument = account_at(state, account).number, instrument
     report.side, report.cum_qty = side, count
     _record(state, report, _number(state, account, instrument), order_at(state, 0), NULL, NULL)
+
+
+cdef inline void _add_shortfall(const State* state, Report* report) noexcept:
+    """Two numbers of 96 bits stand in the place of a trade's id, price and quantity."""
+    cdef uint128_t most = (<uint128_t> 1 << 96) - 1, amount
+    if report.reason == INSUFFICIENT_FUNDS:
+        amount = smaller(state.needed, most)
+        memcpy(&report.trade_id, &amount, 12)
+        amount = smaller(state.available, most)
+        memcpy(<char*> &report.trade_id + 12, &amount, 12)
 
 
 # --- book updates ----------------------------------------------------------------------------
@@ -131,8 +161,7 @@ cdef inline Report* _about(
     const State* state, Report* report, const Order* order, uint8_t exec_type, uint8_t reason, uint64_t orig
 ) noexcept:
     report.exec_type, report.side, report.reason = exec_type, order.side, reason
-    # The three codes follow each other: new, partially filled, filled.
-    report.ord_status = STATUS_NEW + (order.cum != 0) + (order.leaves == 0)
+    report.ord_status = STATUS_FILLED if not order.leaves else STATUS_PARTIALLY_FILLED if order.cum else STATUS_NEW
     report.command, report.instrument = state.command_position, order.instrument
     report.account = account_at(state, order.account).number
     report.order_id, report.cl_ord_id, report.orig_cl_ord_id = order.order_id, order.cl_ord_id, orig
@@ -190,7 +219,7 @@ cdef inline char* _write_full(
     full.liquidity, full.reserved = fill.liquidity if fill else 0, 0
     out += sizeof(FullReport)
     if order.description.parts & HAS_NOTIONAL:
-        (<Notional*> out).value = order.notional
+        (<Notional*> out)[0] = order.notional
         out += sizeof(Notional)
     if fill and fill.position:
         full.description.parts |= HAS_BOOKING
@@ -202,8 +231,20 @@ cdef inline char* _write_full(
         out += sizeof(Attributes)
     if (report.cl_ord_id | report.orig_cl_ord_id) > INT64_MAX:
         out = _write_texts(state, out, full)
+    if order.balance and sequence:
+        full.description.parts |= HAS_BALANCE
+        out = _write_balance(out, balance_at(state, order.balance))
+        if fill:
+            full.description.parts |= HAS_SETTLEMENT
+            (<Settlement*> out)[0] = fill.settlement
+            out += sizeof(Settlement)
     full.size = <uint16_t> (out - <char*> full)
     return out
+
+
+cdef inline char* _write_balance(char* out, const Balance* balance) noexcept:
+    (<ReportedBalance*> out)[0] = ReportedBalance(balance.asset, 0, balance.free, balance.locked)
+    return out + sizeof(ReportedBalance)
 
 
 cdef inline char* _write_texts(const State* state, char* out, FullReport* full) noexcept:

@@ -1,4 +1,4 @@
-# The rules of an instrument: the prices that orders may have, its bands, and its phases.
+# The rules of an instrument: the prices that orders may have, its bands, its phases, and its day.
 
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
 
@@ -11,7 +11,7 @@ cdef inline void set_rule(State* state, Instrument* instrument, int rule, int64_
     """Set a value, without any effect on orders."""
     if rule == ANONYMOUS:
         state.anonymous_instruments += value - instrument.rules[ANONYMOUS]
-    elif rule == DUE and value != instrument.rules[DUE]:
+    elif rule in (DUE, DAY_END) and value != instrument.rules[rule]:
         state.first_due = -1
     instrument.rules[rule] = value
     instrument.has_rules = True
@@ -92,12 +92,15 @@ cdef inline int64_t valuation_price(
     return max(limit, best)
 
 
-cdef inline int64_t highest_price(const State* state, const Order* order) noexcept:
-    """The highest price at which an order is within the largest notionals of its instrument and its account."""
-    cdef int64_t most = instrument_at(state, order.instrument).rules[MAX_AMOUNT]
+cdef inline int64_t largest_notional(const State* state, const Order* order) noexcept:
+    """The lower one of the limits of its instrument and its account, or 0."""
     cdef int64_t own = position_at(state, order.position).max_order_notional
-    if own and (not most or own < most):
-        most = own
+    return lower_of(instrument_at(state, order.instrument).rules[MAX_AMOUNT], own)
+
+
+cdef inline int64_t highest_price(const State* state, const Order* order) noexcept:
+    """The highest price at which an order is within that."""
+    cdef int64_t most = largest_notional(state, order)
     return most // order.leaves if most else INT64_MAX
 
 
@@ -131,6 +134,8 @@ cdef inline void set_phase(State* state, Instrument* instrument, int64_t phase) 
     """Note the new phase, and when it ends if it does so by itself."""
     if state.is_recorded and phase != instrument.rules[PHASE]:
         (<Change*> row_at(&state.pools.phases, take_row(&state.pools.phases)))[0] = Change(instrument.number, phase)
+    if instrument.rules[PHASE] == CLOSED != phase and state.level >= TRADING_DAYS:
+        clear_statistics(instrument)
     set_rule(state, instrument, PHASE, phase)
     # Without a time, the auction lasts until a command ends it.
     cdef int64_t lasts = instrument.rules[AUCTION_TIME] if phase == VOLATILITY_AUCTION else 0
@@ -139,19 +144,21 @@ cdef inline void set_phase(State* state, Instrument* instrument, int64_t phase) 
 
 
 cdef inline void plan(State* state, Instrument* instrument) noexcept:
-    """Note when the phase changes next by itself."""
-    cdef int64_t due = instrument.rules[AUCTION_END], at
+    """Note when the phase changes next by itself, and when the day ends."""
+    cdef int64_t due = instrument.rules[AUCTION_END]
     cdef int rule
     for rule in range(CONTINUOUS_AT, CLOSED_AT + 1):
-        # If a leader's clock is far ahead, the next day may exceed 64 bits.
-        if instrument.rules[rule] and state.time <= INT64_MAX - 2 * A_DAY:
-            at = _last_time(instrument.rules[rule], state.time) + A_DAY
-            due = min(due, at) if due else at
+        due = lower_of(due, _next_time(instrument.rules[rule], state.time))
     set_rule(state, instrument, DUE, due)
+    plan_day_end(state, instrument)
+
+
+cdef inline int64_t due_time(const Instrument* instrument) noexcept:
+    return lower_of(instrument.rules[DUE], instrument.rules[DAY_END])
 
 
 cdef inline Instrument* first_due(State* state) noexcept:
-    """The instrument whose phase changes next, of several the one with the lowest number; or row 0."""
+    """The instrument whose phase or day ends next, of several the one with the lowest number; or row 0."""
     cdef uint32_t number
     cdef int64_t due
     # Phases change a few times a day, and there are at most 4,096 instruments.
@@ -159,8 +166,8 @@ cdef inline Instrument* first_due(State* state) noexcept:
         state.first_due = 0
         state.work -= state.pools.instruments.count // 16
         for number in range(1, state.pools.instruments.used):
-            due = instrument_at(state, number).rules[DUE]
-            if due and (not state.first_due or due < instrument_at(state, state.first_due).rules[DUE]):
+            due = due_time(instrument_at(state, number))
+            if due and (not state.first_due or due < due_time(instrument_at(state, state.first_due))):
                 state.first_due = number
     return instrument_at(state, state.first_due)
 
@@ -179,11 +186,52 @@ cdef inline int64_t due_phase(const Instrument* instrument, int64_t time) noexce
     return phase
 
 
-cdef inline int64_t next_midnight(int64_t time) noexcept:
-    return (time // A_DAY + 1) * A_DAY if time <= INT64_MAX - A_DAY else INT64_MAX
+cdef inline int64_t _next_time(int64_t of_day, int64_t time) noexcept:
+    """0 for none.  If a leader's clock is far ahead, the next day may exceed 64 bits."""
+    return _last_time(of_day, time) + A_DAY if of_day and time <= INT64_MAX - 2 * A_DAY else 0
 
 
 cdef inline int64_t _last_time(int64_t of_day, int64_t time) noexcept:
     """The last time up to ``time`` at which it was so long after midnight."""
     cdef int64_t since = time % A_DAY - of_day
     return time - (since if since >= 0 else since + A_DAY)
+
+
+# --- the trading day -------------------------------------------------------------------------
+
+cdef inline int64_t next_midnight(int64_t time) noexcept:
+    return (time // A_DAY + 1) * A_DAY if time <= INT64_MAX - A_DAY else INT64_MAX
+
+
+cdef inline void plan_day_end(State* state, Instrument* instrument) noexcept:
+    cdef int64_t end = 0
+    if state.level < TRADING_DAYS:
+        return
+    if not _has_sessions(state, instrument):
+        # Nothing has to happen at midnight but to orders.
+        end = next_midnight(state.time) if instrument.day_orders else 0
+    elif not instrument.rules[CALENDAR]:
+        end = _next_time(instrument.rules[CLOSED_AT], state.time)
+    if end != instrument.rules[DAY_END]:
+        set_rule(state, instrument, DAY_END, end)
+
+
+cdef inline Statistics statistics_at(const State* state, const Instrument* instrument, int64_t time) noexcept:
+    """Without sessions, they end at midnight."""
+    if _has_sessions(state, instrument) or instrument.statistics.day == time // A_DAY:
+        return instrument.statistics
+    return Statistics(0, 0, 0, 0, 0)
+
+
+cdef inline void renew_statistics(const State* state, Instrument* instrument, int64_t time, int64_t now) noexcept:
+    """Let the statistics of one time be those of another."""
+    instrument.statistics = statistics_at(state, instrument, time)
+    instrument.statistics.day = now // A_DAY
+
+
+cdef inline void clear_statistics(Instrument* instrument) noexcept:
+    instrument.statistics = Statistics(0, 0, 0, 0, 0)
+
+
+cdef inline bint _has_sessions(const State* state, const Instrument* instrument) noexcept:
+    return (instrument.rules[CLOSED_AT] or instrument.rules[CALENDAR]) and state.level >= TRADING_DAYS

@@ -1,16 +1,12 @@
-# The stage that books a trade: in its two orders, in their positions with the fees, and in the instrument's day.
+# The stage that books a trade: in its two orders, in their balances and positions, and in the instrument's day.
 
-from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint64_t
+from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport names, report, reserve
+from matchengine.exchange.kernel cimport money, names, report, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.records cimport add_to, uint128_t
+from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.report cimport Fill
 from matchengine.exchange.kernel.state cimport *
-
-cdef enum:
-    # The whole notional, in the units of a fee.
-    MILLION = 1000000
 
 
 cdef inline void trade(
@@ -18,52 +14,95 @@ cdef inline void trade(
 ) noexcept:
     """Book and report a trade; in an auction the buyer stands for the taker.  The orders stay where they are."""
     cdef Instrument* instrument = instrument_at(state, taker.instrument)
+    cdef Fill fill
     state.last_trade_id += 1
     instrument.last_price = price
-    _add_to_day(&instrument.statistics, state.time // A_DAY, price, quantity)
-    _fill(state, instrument, taker, price, quantity, LIQUIDITY_AUCTION if is_auction else LIQUIDITY_TAKER)
-    _fill(state, instrument, maker, price, quantity, LIQUIDITY_AUCTION if is_auction else LIQUIDITY_MAKER)
+    _add_to_day(state, instrument, price, quantity)
+    fill.price, fill.quantity, fill.settlement.fee = price, quantity, 0
+    fill.liquidity = LIQUIDITY_AUCTION if is_auction else LIQUIDITY_TAKER
+    _fill(state, instrument, taker, &fill)
+    fill.liquidity = LIQUIDITY_AUCTION if is_auction else LIQUIDITY_MAKER
+    _fill(state, instrument, maker, &fill)
 
 
-cdef inline void _fill(
-    State* state, const Instrument* instrument, Order* order, int64_t price, int64_t quantity, uint8_t liquidity
-) noexcept:
-    cdef uint128_t notional = <uint128_t> <uint64_t> price * <uint64_t> quantity
-    cdef Fill fill = Fill(price, quantity, liquidity, NULL, 0)
-    reserve.resize(state, order, order.leaves - quantity)
-    order.cum += quantity
+cdef inline void _fill(State* state, const Instrument* instrument, Order* order, Fill* fill) noexcept:
+    cdef uint128_t notional = <uint128_t> <uint64_t> fill.price * <uint64_t> fill.quantity
+    # In an auction, both sides are makers.
+    cdef int64_t rate = instrument.rules[TAKER_FEE if fill.liquidity == LIQUIDITY_TAKER else MAKER_FEE]
+    reserve.end_hold_of_leg(state, order)
+    reserve.resize(state, order, order.leaves - fill.quantity)
+    order.cum += fill.quantity
     if not order.description.parts & LACKS_FILLS:
-        order.notional += notional
+        order.notional.value += notional
         order.description.parts |= HAS_NOTIONAL
+    if order.balance:
+        _pay(state, &instrument.assets, order, fill, notional, rate)
+    fill.position = NULL
     # Machine level 1 has let in accounts beyond the limit, which have no positions.
     if instrument.rules[POSITIONS] and names.listed_account(state, order.account).rank <= MAX_ACCOUNTS:
-        # In an auction, both sides are makers.
-        fill.fee = _fee(notional, instrument.rules[TAKER_FEE if liquidity == LIQUIDITY_TAKER else MAKER_FEE])
-        fill.position = _book(state, order, quantity, notional, fill.fee)
-    report.filled(state, order, &fill)
+        _book(state, instrument, order, fill, notional, rate)
+    report.filled(state, order, fill)
+    if order.balance and fill.settlement.fee:
+        _collect_fee(state, instrument, order, &fill.settlement)
 
 
-cdef inline Position* _book(State* state, Order* order, int64_t quantity, uint128_t notional, uint128_t fee) noexcept:
+cdef inline void _pay(
+    State* state, const Assets* assets, const Order* order, Fill* fill, uint128_t notional, int64_t rate
+) noexcept:
+    """Nothing overflows: the buyer has the quote, and the seller the base."""
+    cdef Settlement* settlement = &fill.settlement
+    cdef uint128_t quote = notional * assets.quote_per_amount, base = assets.base_per_lot * <uint64_t> fill.quantity
+    if order.side == BUY:
+        settlement.paid, settlement.received, settlement.received_asset = quote, base, assets.base
+    else:
+        settlement.paid, settlement.received, settlement.received_asset = base, quote, assets.quote
+    cdef bint is_from_received = assets.is_fee_received or order.side == SELL
+    settlement.fee_asset = settlement.received_asset if is_from_received else assets.quote
+    if rate >= 0:
+        settlement.fee = money.fee(settlement.received if is_from_received else quote, rate)
+    elif fill.liquidity == LIQUIDITY_AUCTION:
+        settlement.fee = 0
+    else:
+        # The record still has the taker's fee, which pays for the rebate.
+        settlement.fee = -<int128_t> smaller(money.rebate(quote, -rate), settlement.fee)
+    cdef Balance* paying = balance_at(state, order.balance)
+    cdef Balance* receiving = balance_at(state, names.add_balance(state, order.account, settlement.received_asset))
+    paying.free -= settlement.paid
+    receiving.free += settlement.received
+    (receiving if is_from_received else paying).free -= settlement.fee
+    settlement.free, settlement.locked = receiving.free, receiving.locked
+
+
+cdef inline void _collect_fee(
+    State* state, const Instrument* instrument, const Order* payer, const Settlement* settlement
+) noexcept:
+    cdef Balance* fees = balance_at(state, names.add_balance(state, instrument.assets.fee_account, settlement.fee_asset))
+    fees.free += settlement.fee
+    report.fee_collected(state, fees, payer, settlement.fee)
+
+
+cdef inline void _book(
+    State* state, const Instrument* instrument, Order* order, Fill* fill, uint128_t notional, int64_t rate
+) noexcept:
     if not order.position:
         reserve.attach(state, order, names.add_position(state, order.account, order.instrument))
     cdef Position* position = position_at(state, order.position)
-    add_to(&position.lots[order.side], quantity)
+    fill.position, fill.fee = position, 0
+    add_to(&position.lots[order.side], fill.quantity)
     add_to(&position.notionals[order.side], notional)
-    add_to(&position.fees, fee)
-    return position
+    if not order.balance:
+        fill.fee = money.fee(notional, rate)
+        add_to(&position.fees, fill.fee)
+    elif fill.settlement.fee_asset == instrument.assets.quote:
+        add_to(&position.quote_fees, fill.settlement.fee)
+        position.quote_fees.high -= fill.settlement.fee < 0
 
 
-cdef inline uint128_t _fee(uint128_t notional, uint64_t rate) noexcept:
-    """Rounded up."""
-    # A division of 128 bits takes as long as the rest of a fill.  Rates have 20 bits.
-    if notional >> 43:
-        return notional // MILLION * rate + (notional % MILLION * rate + (MILLION - 1)) // MILLION
-    return (<uint64_t> notional * rate + (MILLION - 1)) // MILLION
-
-
-cdef inline void _add_to_day(Statistics* today, int64_t day, int64_t price, int64_t quantity) noexcept:
-    if today.day != day or not today.open:
-        today[0] = Statistics(day, price, price, price, 0)
+cdef inline void _add_to_day(const State* state, Instrument* instrument, int64_t price, int64_t quantity) noexcept:
+    cdef Statistics* today = &instrument.statistics
+    rules.renew_statistics(state, instrument, state.time, state.time)
+    if not today.open:
+        today.open = today.high = today.low = price
     today.high, today.low = max(today.high, price), min(today.low, price)
     # The volume stays at the highest number that there is.
     today.volume += min(quantity, INT64_MAX - today.volume)

@@ -16,13 +16,17 @@ cdef enum:
     GROUPS_PER_UNIT = 4
     # Arrays by side leave their first item unused.
     SIDES = 3
-    RULES = 35
-    # In the place of a peg: a hidden order that waits for the closing auction.
-    FOR_CLOSE = 7
+    RULES = 37
+    # In the place of a peg: a market order that waits for the uncrossing, and an order for the closing auction.
+    AT_MARKET = 1, FOR_CLOSE = 7
 
 # Where an order stands, unless it takes.  Mass cancels go through them in this order.
 cdef enum:
-    DISPLAYED = 0, WAITING = 1, HIDDEN = 2
+    DISPLAYED = 0, WAITING = 1, HIDDEN = 2, KINDS = 3
+
+# The marks of an order.  Snapshots have all but the last, which never outlasts a command.
+cdef enum:
+    FOR_THE_DAY = 1, TAKES_PROFIT = 2, NOT_ACTIVE = 4, HOLDS_NOTHING = 8
 
 cdef struct Order:
     Place place
@@ -30,16 +34,17 @@ cdef struct Order:
     uint64_t order_id, cl_ord_id
     # ``price`` is its own limit, or 0.  ``shown`` is the part of ``leaves`` that trades before it queues again.
     int64_t price, leaves, shown, cum
-    uint32_t position, terms, ending
+    # ``balance`` is what it pays with, in an instrument with assets.
+    uint32_t position, balance, terms, ending
     # Its neighbours among the open orders of its account.
     uint32_t older, newer
     uint16_t instrument
-    uint8_t side, kind
+    uint8_t side, kind, marks
     # Only an order outside the book keeps a SelfTrade, and only one in it may be AUCTION_ONLY or OPENING_ONLY.
     uint8_t self_trade, auction
     Description description
     int64_t entry_time, update_time
-    uint128_t notional
+    Notional notional
 
 # What only some orders have.  Row 0 stays all zeros, so it can be read for the others.
 cdef struct Terms:
@@ -49,6 +54,8 @@ cdef struct Terms:
     int8_t peg_offset
     # ``distance`` is that of a trailing stop: in ticks or, below 0, in hundredths of a percent.
     int64_t display, stop_price, distance
+    # The price at which a buy without a limit holds, or 0.
+    int64_t hold_price
     # When a hidden order came to the end of its queue, counted in ``last_turn``.
     int64_t turn
     Attributes sent
@@ -85,7 +92,21 @@ cdef struct Position:
     # What it has bought and sold, by side.
     Sum lots[SIDES]
     Sum notionals[SIDES]
-    Sum fees
+    # In ticks times lots; and with assets, in the quote asset, less rebates.
+    Sum fees, quote_fees
+
+cdef struct Balance:
+    # ``next`` is for a snapshot, which sorts them.
+    uint32_t account, asset, next
+    # ``reserved`` is the part of ``locked`` that withdrawals have.  The rest are the holds of orders.
+    uint128_t free, locked, reserved
+
+# What an instrument trades; ``base`` is 0 if it has no assets.
+cdef struct Assets:
+    uint32_t base, quote, fee_account
+    bint is_fee_received
+    int64_t max_fee
+    uint128_t base_per_lot, quote_per_amount
 
 cdef struct Text:
     uint32_t account, older, newer
@@ -101,15 +122,18 @@ cdef struct Statistics:
 
 cdef struct Instrument:
     uint32_t number
-    # How many of its orders wait for a stop price, are hidden, and are only for one auction.
-    uint32_t waiting_orders, hidden_orders, auction_orders
+    # How many of its orders wait for a stop price, are hidden, are only for one auction, and for the day.
+    uint32_t waiting_orders, hidden_orders, auction_orders, day_orders
     # Whether any rule was ever set, and whether this batch has a report about it.
     bint has_rules, is_reported
     Ladder book[SIDES]
     uint64_t sequence
     int64_t last_price
-    # Waiting orders, the first to be reached first; trailing stops by their marks, the first to be passed first.
+    Assets assets
+    # Waiting orders by the side of the stops that they are reached with, and those that are not active by their own;
+    # the first to be reached first.  Trailing stops by their marks, the first to be passed first.
     Ladder stops[SIDES]
+    Ladder inactive[SIDES]
     Ladder marks[SIDES]
     uint32_t groups[SIDES]
     Statistics statistics
@@ -124,7 +148,7 @@ cdef struct Change:
 # Functions that treat all pools alike take this for an array.
 cdef struct Pools:
     Ladders ladders
-    Pool orders, terms, entries, groups, accounts, positions, texts, instruments
+    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments
     # Of the batch under way: the phases that have begun, and the sequences of instruments before their first reports.
     Pool phases, sequences
 
@@ -137,7 +161,8 @@ cdef struct Market:
 
 # What comes before the next command, the lowest bit first: a task may cause those before it.
 cdef enum:
-    MATCHING = 1, COUNTING = 2, CHECKING_FILL = 4, CANCELING = 8, AUCTIONING = 16, TRIGGERING = 32, EXPIRING = 64
+    MATCHING = 1, AIMING = 2, COUNTING = 4, CHECKING_FILL = 8, CANCELING = 16, AUCTIONING = 32, TRIGGERING = 64
+    EXPIRING = 128
 
 cdef struct Taker:
     uint32_t order
@@ -145,8 +170,13 @@ cdef struct Taker:
     uint8_t self_trade, remainder
     # Whether the best price that it meets is itself outside the band, so that it does not trade.
     bint is_barred
-    # Keys: its limit; how far the bands and the largest notional let it go; and the nearest of all with the collar.
-    int64_t limit, band, ceiling, reach
+    # Whether it is a market order that can wait for a volatility auction.
+    bint may_wait
+    # Its price, or 0; what it has to get at once, or 0; and what an order by amount may spend, or 0.
+    int64_t price, min_quantity, budget
+    # Keys: its limit; how far the bands, the largest notional and its funds let it go; and the nearest of these and
+    # the collar.
+    int64_t limit, band, ceiling, funded, reach
     Market market
     # The price of its first trade, until stops have been compared with it; its others lie between that and the last.
     int64_t first_price
@@ -157,25 +187,23 @@ cdef struct Taker:
 
 cdef struct FillCheck:
     # Whether it looks at single orders, for those of the taker's owner.
-    bint is_wary
-    uint8_t reason
+    bint is_begun, is_wary
     uint32_t group, level, order
-    int64_t wanted
     uint128_t displayed, hidden
 
 cdef struct MassCancel:
     # 0 stands for all accounts, all instruments, and both sides.
     uint32_t account, instrument
     uint8_t side
-    # How many orders it has canceled, and how many of the account may still come.
-    uint32_t count, left
-    # Where it stands: one of the queues that it goes through, and an order there.
-    uint32_t queue, order
+    bint ends_day
+    # How many orders it has canceled, how many lists of one kind and instrument it has opened, and its next order.
+    uint32_t count, lists, order
 
-# One side of a book, as far as it has not been paired.
+# One side of a book, as far as it has not been paired: what is left at a price, or 0, and the next level.
 cdef struct Crossing:
-    uint32_t level
+    int64_t price
     uint128_t left
+    uint32_t next
 
 cdef struct AuctionPrice:
     Crossing sides[SIDES]
@@ -187,6 +215,8 @@ cdef struct AuctionPrice:
 
 cdef struct Auction:
     uint32_t instrument, stage, order
+    # Whether a market order was cut at the price that has been found.
+    bint is_cut
     AuctionPrice found
 
 cdef struct Output:
@@ -195,7 +225,7 @@ cdef struct Output:
 
 cdef struct State:
     Pools pools
-    Index orders_by_name, orders_by_id, accounts_by_number, positions_by_owner, texts_by_name
+    Index orders_by_name, orders_by_id, accounts_by_number, positions_by_owner, balances_by_owner, texts_by_name
     # Secret and odd, so that nobody can choose names that collide.
     uint64_t multipliers[3]
     int level
@@ -221,6 +251,9 @@ cdef struct State:
     Command command
     uint32_t command_position, commands_read
     Attributes attributes
+    # What its check has found: the balance that it pays with, or 0; what it needs, and what it can have.
+    uint32_t paying
+    uint128_t needed, available
     Output reports, full_reports, updates
     # The units of work that are left of the step.
     int64_t work
@@ -252,6 +285,10 @@ cdef inline Account* account_at(const State* state, uint32_t slot) noexcept:
 
 cdef inline Position* position_at(const State* state, uint32_t slot) noexcept:
     return <Position*> state.pools.positions.rows + slot
+
+
+cdef inline Balance* balance_at(const State* state, uint32_t slot) noexcept:
+    return <Balance*> state.pools.balances.rows + slot
 
 
 cdef inline Instrument* instrument_at(const State* state, uint32_t number) noexcept:
@@ -298,6 +335,11 @@ cdef inline int64_t limit_key(uint8_t side, int64_t price) noexcept:
     return key_of(side, price) if price else -INT64_MAX if side == BUY else 1
 
 
+cdef inline int64_t lower_of(int64_t number, int64_t other) noexcept:
+    """Of two times, prices or limits; 0 stands for none."""
+    return min(number, other) if number and other else number or other
+
+
 cdef inline int64_t best_price(const State* state, const Instrument* instrument, uint8_t side) noexcept:
     return key_of(side, best_level(state, &instrument.book[side]).key)
 
@@ -335,6 +377,7 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.groups, sizeof(Group))
     open_pool(&pools.accounts, sizeof(Account))
     open_pool(&pools.positions, sizeof(Position))
+    open_pool(&pools.balances, sizeof(Balance))
     open_pool(&pools.texts, sizeof(Text))
     open_pool(&pools.instruments, sizeof(Instrument))
     open_pool(&pools.phases, sizeof(Change))
@@ -356,6 +399,7 @@ cdef inline int make_room(State* state) except -1:
     grow_index(&state.orders_by_id, &state.pools.orders)
     grow_index(&state.accounts_by_number, &state.pools.accounts)
     grow_index(&state.positions_by_owner, &state.pools.positions)
+    grow_index(&state.balances_by_owner, &state.pools.balances)
     grow_index(&state.texts_by_name, &state.pools.texts)
     return 0
 
@@ -368,6 +412,7 @@ cdef inline void close_state(State* state) noexcept:
     close_index(&state.orders_by_id)
     close_index(&state.accounts_by_number)
     close_index(&state.positions_by_owner)
+    close_index(&state.balances_by_owner)
     close_index(&state.texts_by_name)
     PyMem_Free(state.reports.start)
     PyMem_Free(state.full_reports.start)

@@ -4,7 +4,7 @@
 
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
 
-from matchengine.exchange.kernel cimport book, match, pegs, report, rules
+from matchengine.exchange.kernel cimport book, match, pegs, report, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level, level_at
 from matchengine.exchange.kernel.pegs cimport Quote
@@ -19,11 +19,12 @@ cdef inline int64_t any_price(uint8_t side) noexcept:
 cdef inline void go_on(State* state) noexcept:
     """Do the next thing that is due in the first instrument that has moved, or go to the next one."""
     cdef Instrument* instrument = instrument_at(state, state.first_moved)
-    # The taker's first trade came before its last one, which stop prices follow before they are compared with it.
-    if _keep_reached(state, instrument, state.taker.first_price):
+    cdef int64_t first = state.taker.first_price, last = instrument.last_price
+    # The taker's first trade came before its last one, and its others lie in between.
+    if _keep_reached(state, instrument, first) or (state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, first)):
         return
     state.taker.first_price = 0
-    if _follow(state, instrument) or _keep_reached(state, instrument, instrument.last_price):
+    if _follow(state, instrument, last) or _keep_reached(state, instrument, last):
         return
     # While orders are collected, all of these wait.
     if rules.is_continuous(instrument) and (_trigger(state, instrument) or _match_hidden(state, instrument)):
@@ -56,29 +57,35 @@ cdef inline bint _keep_reached(State* state, Instrument* instrument, int64_t pri
     return False
 
 
-cdef inline bint _follow(State* state, Instrument* instrument) noexcept:
-    """Move the next stop price that the last trade has left behind; whether there was one."""
-    cdef int64_t last = instrument.last_price, distance
+cdef inline bint _follow(State* state, Instrument* instrument, int64_t price) noexcept:
+    """Move the next stop price that a trade at ``price`` has activated or left behind; whether there was one."""
+    cdef Order* order = _next_to_follow(state, instrument, price) if price else NULL
+    if order == NULL:
+        return False
+    cdef Terms* terms = terms_of(state, order)
+    cdef int64_t distance = terms.distance
+    book.stop_trailing(state, order)
+    # It queues again: stops with one price are triggered in the order in which they have come to it.
+    book.leave(state, order)
+    order.marks &= ~NOT_ACTIVE
+    terms.stop_price = pegs.trailed(order.side, price, distance, state.level) or terms.stop_price
+    book.queue_stop(state, order, terms.stop_price)
+    book.trail(state, order, price, distance)
+    return True
+
+
+cdef inline Order* _next_to_follow(const State* state, const Instrument* instrument, int64_t price) noexcept:
     cdef const Level* level
-    cdef Order* order
     cdef uint8_t side
     for side in range(SELL, 0, -1):
+        level = best_level(state, &instrument.inactive[side])
+        if level.first and level.key <= key_of(side, price):
+            return order_at(state, level.first)
+    for side in range(SELL, 0, -1):
         level = best_level(state, &instrument.marks[side])
-        if level.first and last and level.key < key_of(side, last):
-            order = order_at(state, entry_at(state, level.first).subject)
-            distance = terms_of(state, order).distance
-            book.stop_trailing(state, order)
-            # It queues again: stops with one price are triggered in the order in which they have come to it.
-            book.leave(state, order)
-            wait(state, order, pegs.trailed(side, last, distance))
-            book.trail(state, order, last, distance)
-            return True
-    return False
-
-
-cdef inline void wait(State* state, Order* order, int64_t stop_price) noexcept:
-    book.own_terms(state, order).stop_price = stop_price
-    book.queue_stop(state, order, stop_price)
+        if level.first and level.key < key_of(side, price):
+            return order_at(state, entry_at(state, level.first).subject)
+    return NULL
 
 
 cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
@@ -97,10 +104,14 @@ cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
 
 cdef inline void _release(State* state, const Instrument* instrument, Order* order) noexcept:
     cdef uint8_t self_trade = order.self_trade
+    cdef bint is_market = not order.price
     book.stop_trailing(state, order)
     book.leave(state, order)
     order.kind, order.self_trade = DISPLAYED, 0
+    order.marks &= ~TAKES_PROFIT
     terms_of(state, order).stop_price = 0
+    reserve.end_hold_of_leg(state, order)
+    reserve.reprice(state, order, order.price, 0)
     order.description.flags &= ~WAITS
     report.changed(state, order, EXEC_TRIGGERED, 0, 0)
     book.cancel_leg(state, order)
@@ -108,7 +119,8 @@ cdef inline void _release(State* state, const Instrument* instrument, Order* ord
     if rules.valuation_price(state, instrument, order.side, order.price, 0, False) > rules.highest_price(state, order):
         book.cancel(state, order, AMOUNT_OUT_OF_LIMITS, 0)
     else:
-        match.enter(state, order, self_trade, 0 if order.price else MARKET_REMAINDER)
+        match.enter(state, order, self_trade, MARKET_REMAINDER if is_market else 0)
+        state.taker.may_wait = is_market and state.level >= MARKET_AUCTIONS
 
 
 cdef inline bint _match_hidden(State* state, const Instrument* instrument) noexcept:
@@ -124,6 +136,5 @@ cdef inline bint _match_hidden(State* state, const Instrument* instrument) noexc
         taker, maker = maker, taker
     # Both prices are within the bands and behind the book, so nothing keeps the two apart.
     book.leave(state, taker.order)
-    match.aim(state, taker.order, key_of(taker.order.side, taker.key), taker.order.self_trade, 0)
-    state.tasks |= MATCHING
+    match.begin(state, taker.order, key_of(taker.order.side, taker.key), taker.order.self_trade, 0)
     return True
