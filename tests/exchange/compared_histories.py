@@ -10,6 +10,7 @@ from random import Random
 
 from implementations import ReferenceEngine, limited_work
 from random_histories import events
+from random_money import MoneyMarket
 from told_events import described, difference, play
 
 from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL
@@ -30,7 +31,7 @@ def on_kernel(seed, **options):
     """Each event of a history with its index, and what the kernel tells at it, in steps of any size."""
     chance, (first, last) = Random(seed), LEVELS[seed % len(LEVELS)]
     engine = MatchingEngine(chance.getrandbits(64), level=first, is_recorded=True)
-    for index, event in enumerate(events(seed, engine, last, **options), 1):
+    for index, event in enumerate(events(seed, engine, last, market_type=MoneyMarket, **options), 1):
         with limited_work(chance.choice((1, 2, 5, 30, 10_000))):
             told = play(engine, event, index, is_few=chance.random() < 0.5)
         # Rows are kept in pools, where not even a sanitizer notices the use of a free one.

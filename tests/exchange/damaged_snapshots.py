@@ -8,6 +8,7 @@ from random import Random
 from exchange_tools import batch, market, rules_batch
 from random_batches import random_batch
 from random_histories import Batch, events
+from random_money import MoneyMarket
 
 from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -21,7 +22,7 @@ def sound_snapshot(seed):
     """A short one, at a level of the kernel."""
     level = NEWEST_LEVEL if seed % 3 else KERNEL_LEVEL
     engine = MatchingEngine(level=level)
-    for event in events(seed, engine, level, 12):
+    for event in events(seed, engine, level, 12, market_type=MoneyMarket):
         if isinstance(event, Batch) and engine.totals()[0] < 12:
             engine.execute(event.packed, event.time)
     return b"".join(engine.snapshot())

@@ -397,6 +397,10 @@ class Market:
             return packed[: -COMMAND.size] + self._odd(COMMAND, packed[-COMMAND.size :], ODD_COMMAND)
         return packed
 
+    def aside(self, _engine, _time):
+        """Further batches before the next one, each with its stamp."""
+        return ()
+
     def relisting(self, engine):
         """Batches that cancel the orders of an instrument, and change it, delist it, or list it again."""
         pick, old = self.pick, self.pick(engine.instruments)

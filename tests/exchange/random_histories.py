@@ -42,13 +42,13 @@ class Look(NamedTuple):
     prices: list[int]
 
 
-def events(seed, engine, last_level, batches=40, *, forgets_texts=False):
+def events(seed, engine, last_level, batches=40, *, forgets_texts=False, market_type=Market):
     """The history of a seed for a new engine; the caller lets the engine execute each event before it asks for more.
 
     The level rises to ``last_level`` on the way.  With ``forgets_texts``, more texts come than an exchange remembers.
     """
     chance = Random(seed)
-    market, pick = Market(chance), chance.choice
+    market, pick = market_type(chance), chance.choice
     market.vary()
     if forgets_texts:
         market.use_texts()
@@ -74,6 +74,7 @@ def events(seed, engine, last_level, batches=40, *, forgets_texts=False):
     for number in range(batches):
         if rises.get(number, 0) > engine.level:
             yield from _rise(rises[number])
+        yield from (Batch(*stamped) for stamped in market.aside(engine, time))
         if forgets_texts and number == batches // 4:
             yield from (Batch(_texts(start, 4096), time) for start in range(0, REMEMBERED, 4096))
         if forgets_texts and number > batches // 4:

@@ -16,6 +16,7 @@ CODES = {
 }
 #: C has one namespace for the members of all enumerations.
 PREFIXES = {"ExecType": "EXEC_", "OrdStatus": "STATUS_", "Trail": "TRAIL_", "Peg": "PEG_", "Liquidity": "LIQUIDITY_"}
+PREFIXES["MovementKind"] = "MOVEMENT_"
 MODULES = (types, layout, levels, client_ids, full_reports, snapshot, frozen)
 
 
@@ -33,7 +34,7 @@ def test_every_number_is_that_of_its_name():
 
 
 def test_the_kernel_knows_all_commands_rules_limits_and_phases():
-    for enum in ("CommandType", "OrdType", "TimeInForce", "OrderFlag", "Phase", "Rule", "Limit"):
+    for enum in ("CommandType", "OrdType", "TimeInForce", "OrderFlag", "AttributeFlag", "Phase", "Rule", "Limit"):
         assert set(CODES[enum]) == set(_python(enum).__members__)
 
 

@@ -71,6 +71,7 @@ def _look(engine, event, index):
             f"sequence of {account}": engine.account_sequence(account),
         }
     last = engine.totals()[1]
+    told["money"] = [engine.all_balances(), *(engine.instrument_assets(each.number) for each in engine.instruments)]
     return told | {"latest orders": [engine.order_by_id(number) for number in range(max(last - 9, 0), last + 2)]}
 
 

@@ -310,13 +310,19 @@ cdef inline int64_t _next_part(const Instrument* instrument, const Order* order,
     return min(display, order.leaves) if display else order.leaves
 
 
+cdef inline bint is_top(const Instrument* instrument, const Order* order) noexcept:
+    """Whether it has made the best price, and that counts."""
+    cdef uint64_t top = instrument.rules[TOP_BID if order.side == BUY else TOP_ASK]
+    return instrument.rules[TOP_ORDER] and top == order.order_id
+
+
 cdef inline void _note_top(const State* state, Instrument* instrument, const Order* order) noexcept:
     """Note whether an order makes the best price of its side, which it may lose with its place."""
     cdef const Level* best = best_level(state, &instrument.book[order.side])
     cdef int64_t* top = &instrument.rules[TOP_BID if order.side == BUY else TOP_ASK]
     if not best.first or key_of(order.side, order.price) < best.key:
         top[0] = order.order_id
-    elif <uint64_t> top[0] == order.order_id:
+    elif is_top(instrument, order):
         top[0] = 0
 
 

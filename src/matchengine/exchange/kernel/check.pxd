@@ -366,9 +366,8 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
         return INVALID_DISPLAY_QUANTITY
     if terms.oco_leg and leaves > order.leaves and state.level >= MATCHED_LEGS:
         return INVALID_PARTNER
-    if command.price == order.price and leaves < order.leaves and not command.flags & LOSE_PLACE:
-        if state.level >= LENIENT_CHANGES and not state.attributes.type:
-            return _reduction(state, order, leaves)
+    if only_reduces(state, order):
+        return _reduction(state, order, leaves)
     if rules.is_shut(instrument):
         return NOT_IN_THIS_PHASE
     if command.flags & POST_ONLY and order.kind == DISPLAYED:
@@ -387,6 +386,14 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
     if order.balance and not reason:
         reason = _funds_of_replace(state, instrument, order, max(leaves, 0))
     return reason or (_post_only(state, instrument, order.side) if order.kind == DISPLAYED else 0)
+
+
+cdef inline bint only_reduces(const State* state, const Order* order) noexcept:
+    """Whether a REPLACE counts as a reduction: less quantity, and nothing else."""
+    cdef const Command* command = &state.command
+    if state.level < LENIENT_CHANGES or state.attributes.type or command.flags & LOSE_PLACE:
+        return False
+    return command.price == order.price and leaves_after(command, order) < order.leaves
 
 
 cdef inline bint _is_floating(const State* state, const Order* order) noexcept:
@@ -411,9 +418,9 @@ cdef inline uint8_t _funds_of_new(State* state, const Instrument* instrument, ui
 
 
 cdef inline int64_t new_hold_price(const State* state, const Order* order) noexcept:
-    """That of an order behind a REPLACE."""
-    cdef int64_t hold_price = terms_of(state, order).hold_price
-    return hold_price and (state.attributes.stop_price or hold_price)
+    """That of an order behind a REPLACE that is no reduction."""
+    cdef const Terms* terms = terms_of(state, order)
+    return terms.hold_price and (state.attributes.stop_price or terms.stop_price)
 
 
 cdef inline uint8_t _funds_of_replace(
@@ -568,14 +575,20 @@ cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
 cdef inline bint _is_rule(const State* state, const Instrument* instrument) noexcept:
     cdef uint8_t rule = state.command.side
     cdef int64_t value = state.command.price
-    if rule in (MAKER_FEE, TAKER_FEE) and instrument.assets.base and not instrument.assets.is_fee_received:
-        # Holds cover no higher rate.
-        return (-money.MILLION if rule == MAKER_FEE else 0) <= value <= instrument.assets.max_fee
+    if rule in (MAKER_FEE, TAKER_FEE):
+        return fits_assets(instrument, rule, value)
     if rule in (CALENDAR, END_DAY):
         return state.level >= TRADING_DAYS and (value == 1 or (value == 0 and rule == CALENDAR))
     if CONTINUOUS_AT <= rule <= CLOSED_AT and value and instrument.rules[CALENDAR]:
         return False
     return rule == PRICE_STEP or 0 <= value <= _most_of(state.command)
+
+
+cdef inline bint fits_assets(const Instrument* instrument, int fee, int64_t rate) noexcept:
+    """Only fees in the quote asset can be rebates, and holds cover no rate above the highest."""
+    if instrument.assets.base and not instrument.assets.is_fee_received:
+        return (-money.MILLION if fee == MAKER_FEE else 0) <= rate <= instrument.assets.max_fee
+    return 0 <= rate <= money.MILLION
 
 
 cdef inline int64_t _most_of(Command command) noexcept:
@@ -589,8 +602,6 @@ cdef inline int64_t _most_of(Command command) noexcept:
         return 1
     elif rule in (CONTINUOUS_AT, PRE_OPEN_AT, OPENING_AUCTION_AT, CLOSING_AUCTION_AT, CLOSED_AT):
         return A_DAY
-    elif rule in (MAKER_FEE, TAKER_FEE):
-        return money.MILLION
     elif rule == PRICE_DIGITS:
         return MAX_DIGITS
     elif LOW_PRICE <= rule <= AUCTION_TIME or rule in (MIN_SHARE, REFRESH_SEED, STATIC_BAND, REFERENCE_PRICE):

@@ -220,6 +220,7 @@ cdef inline void _replace(State* state, Order* order) noexcept:
         stop_price == waited_for if order.kind == WAITING
         else command.price == order.price and not command.flags & LOSE_PLACE
     )
+    cdef bint is_repriced = leaves and not check.only_reduces(state, order)
     if check.takes_a_name(command):
         names.rename_order(state, order, command.cl_ord_id)
     _take_choices(state, order)
@@ -228,9 +229,9 @@ cdef inline void _replace(State* state, Order* order) noexcept:
     else:
         book.leave(state, order)
         reserve.resize(state, order, leaves)
-    if leaves:
+    if is_repriced:
         reserve.reprice(state, order, command.price, check.new_hold_price(state, order))
-    else:
+    elif not leaves:
         reserve.end_hold_of_leg(state, order)
     if state.attributes.type:
         terms_of(state, order).stop_price = terms_of(state, order).sent.stop_price = stop_price

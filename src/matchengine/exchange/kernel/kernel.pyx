@@ -33,6 +33,7 @@ cdef enum:
 
 # Larger sums are not converted to other units.  That leaves room for more trades than there can be.
 cdef object MAX_SUM = (<object> 1 << 160) - 1
+cdef tuple FEES = (MAKER_FEE, TAKER_FEE)
 cdef tuple POSITION_UNITS = (*[Unit.LOTS, Unit.AMOUNT] * 2, Unit.AMOUNT, Unit.LOTS, Unit.AMOUNT, Unit.LOTS)
 
 
@@ -315,6 +316,9 @@ cdef class Kernel:
             yield
         for number, assets in reader.instrument_assets():
             self.set_assets(number, assets)
+        for number in range(1, state.pools.instruments.used):
+            if not all([check.fits_assets(self._instrument(number), fee, self.rule(number, fee)) for fee in FEES]):
+                raise ValueError(f"snapshot: the fees of instrument {number} do not fit its assets")
         for count, balance in enumerate(reader.balances(), 1):
             self.post(*balance)
             if not count % PIECE:

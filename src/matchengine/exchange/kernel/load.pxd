@@ -116,8 +116,10 @@ cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except
         refuse(saved.order_id, "has an impossible instrument, side or limit")
     if saved.self_trade > DECREMENT or not (is_for_close or is_floating or is_at_market):
         refuse(saved.order_id, "cannot be hidden with its terms")
-    if saved.marks & ~FOR_THE_DAY or (is_at_market and state.level < MARKET_AUCTIONS):
-        refuse(saved.order_id, "cannot be hidden with its terms")
+    if saved.marks & ~FOR_THE_DAY:
+        refuse(saved.order_id, "has impossible flags")
+    if is_at_market and (state.level < MARKET_AUCTIONS or rules.is_continuous(instrument_at(state, saved.instrument))):
+        refuse(saved.order_id, "cannot wait for an auction")
     cdef Order* order = _open(
         state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit,
         saved.leaves, saved.cum, saved.marks,
@@ -137,7 +139,7 @@ cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except
 cdef inline int ending(State* state, const SavedEnding* saved, Previous* previous) except -1:
     make_room(state)
     cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
-    if not order.order_id or order.ending or saved.time <= 0 or saved.time < previous.key:
+    if not order.order_id or order.ending or order.marks & FOR_THE_DAY or saved.time < max(previous.key, 1):
         refuse(saved.order_id, "cannot end at its time")
     if saved.time == previous.key and saved.order_id < previous.order_id:
         refuse(saved.order_id, "ends out of turn")

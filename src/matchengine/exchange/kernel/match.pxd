@@ -32,24 +32,30 @@ cdef inline void begin(State* state, const Order* order, int64_t price, uint8_t 
     cdef Taker* taker = &state.taker
     taker.order, taker.price, taker.self_trade, taker.remainder = slot_of(state, order), price, self_trade, remainder
     taker.first_price = taker.shared = taker.min_quantity = taker.budget = 0
-    taker.sharer = taker.may_wait = 0
+    taker.sharer = taker.is_triggered = taker.may_wait = 0
     state.tasks |= AIMING
 
 
 cdef inline void aim(State* state) noexcept:
     """Find how far the taker may go."""
     cdef Taker* taker = &state.taker
-    cdef const Order* order = order_at(state, taker.order)
+    cdef Order* order = order_at(state, taker.order)
     cdef const Instrument* instrument = instrument_at(state, order.instrument)
     cdef uint8_t side = order.side
     taker.limit = taker.ceiling = taker.funded = limit_key(side, taker.price)
     # The other makers are further from the taker's limit, so only the best one can be too good.
     cdef const Level* best = level_met(state, instrument, side, taker.limit)
     taker.is_barred = best and rules.banded(instrument, opposite(side), best.key, instrument.last_price) != best.key
-    if taker.is_barred and instrument.rules[CANCEL_BEYOND_BAND] and state.level >= CANCELLED_OUTLIERS:
+    if taker.is_barred and rules.cancels_outliers(state, instrument):
         # No auction would ever take it away, and it would bar all takers.
         book.cancel(state, order_at(state, best.first), BEYOND_BAND, 0)
         return
+    state.tasks &= ~AIMING
+    # A stop was valued at its stop price when it came, and the book may be far from that now.
+    if taker.is_triggered:
+        if rules.valuation_price(state, instrument, side, order.price, 0, False) > rules.highest_price(state, order):
+            book.cancel(state, order, AMOUNT_OUT_OF_LIMITS, 0)
+            return
     taker.reach = taker.band = rules.banded(instrument, side, taker.limit, instrument.last_price)
     if not taker.price:
         # A sell has been valued at the best bid, and its prices only fall from there.
@@ -64,7 +70,7 @@ cdef inline void aim(State* state) noexcept:
     # What the taker does to the best prices does not move the orders that it meets.
     if instrument.hidden_orders:
         taker.market = pegs.market_of(state, instrument)
-    state.tasks ^= AIMING | (CHECKING_FILL if taker.min_quantity else MATCHING)
+    state.tasks |= CHECKING_FILL if taker.min_quantity else MATCHING
 
 
 cdef inline void go_on(State* state) noexcept:
@@ -182,10 +188,7 @@ cdef inline void _share(
     cdef Taker* taker = &state.taker
     cdef Order* maker = order_at(state, taker.sharer or level.first)
     if not taker.sharer:
-        if (
-            maker.order_id == <uint64_t> instrument.rules[TOP_BID if maker.side == BUY else TOP_ASK]
-            and not _is_prevented(state, order, maker)
-        ):
+        if book.is_top(instrument, maker) and not _is_prevented(state, order, maker):
             _trade(state, order, maker, maker.price, min(most, maker.shown))
             return
         if <uint128_t> most >= level.shown:

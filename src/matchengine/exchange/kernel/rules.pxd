@@ -20,6 +20,9 @@ cdef inline void set_rule(State* state, Instrument* instrument, int rule, int64_
 cdef inline void delist(State* state, Instrument* instrument) noexcept:
     """Drop all rules; the phase never changes any more."""
     cdef int rule
+    # Nothing would ever end this day.
+    if _has_sessions(state, instrument):
+        clear_statistics(instrument)
     for rule in range(RULES):
         set_rule(state, instrument, rule, DELISTED if rule == PHASE else 0)
     instrument.step_count = 0
@@ -72,6 +75,11 @@ cdef inline int64_t within(uint8_t side, int64_t key, int64_t middle, int64_t di
     return max(key, key_of(side, middle) - distance)
 
 
+cdef inline bint cancels_outliers(const State* state, const Instrument* instrument) noexcept:
+    """Whether a maker beyond the band ends when a taker meets it."""
+    return instrument.rules[CANCEL_BEYOND_BAND] and state.level >= CANCELLED_OUTLIERS
+
+
 cdef inline int64_t valuation_price(
     const State* state, const Instrument* instrument, uint8_t side, int64_t limit, int64_t stop_price, bint is_floating
 ) noexcept:
@@ -89,6 +97,8 @@ cdef inline int64_t valuation_price(
     # While orders are collected, the best bid may be far from any price that trades.
     if not is_continuous(instrument) or (is_floating and not best):
         return max(limit, instrument.last_price)
+    if side == SELL and cancels_outliers(state, instrument):
+        best = -banded(instrument, BUY, -best, instrument.last_price)
     return max(limit, best)
 
 

@@ -170,8 +170,8 @@ cdef struct Taker:
     uint8_t self_trade, remainder
     # Whether the best price that it meets is itself outside the band, so that it does not trade.
     bint is_barred
-    # Whether it is a market order that can wait for a volatility auction.
-    bint may_wait
+    # Whether it was a stop, and whether it is a market order that can wait for a volatility auction.
+    bint is_triggered, may_wait
     # Its price, or 0; what it has to get at once, or 0; and what an order by amount may spend, or 0.
     int64_t price, min_quantity, budget
     # Keys: its limit; how far the bands, the largest notional and its funds let it go; and the nearest of these and

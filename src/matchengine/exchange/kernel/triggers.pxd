@@ -97,14 +97,13 @@ cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
     for side in range(BUY, SIDES):
         level = best_level(state, &instrument.stops[side])
         if level.first and level.key + key_of(side, instrument.last_price) <= 0:
-            _release(state, instrument, order_at(state, level.first))
+            _release(state, order_at(state, level.first))
             return True
     return False
 
 
-cdef inline void _release(State* state, const Instrument* instrument, Order* order) noexcept:
+cdef inline void _release(State* state, Order* order) noexcept:
     cdef uint8_t self_trade = order.self_trade
-    cdef bint is_market = not order.price
     book.stop_trailing(state, order)
     book.leave(state, order)
     order.kind, order.self_trade = DISPLAYED, 0
@@ -115,12 +114,8 @@ cdef inline void _release(State* state, const Instrument* instrument, Order* ord
     order.description.flags &= ~WAITS
     report.changed(state, order, EXEC_TRIGGERED, 0, 0)
     book.cancel_leg(state, order)
-    # It was valued at its stop price when it came, and the book may be far from that now.
-    if rules.valuation_price(state, instrument, order.side, order.price, 0, False) > rules.highest_price(state, order):
-        book.cancel(state, order, AMOUNT_OUT_OF_LIMITS, 0)
-    else:
-        match.enter(state, order, self_trade, MARKET_REMAINDER if is_market else 0)
-        state.taker.may_wait = is_market and state.level >= MARKET_AUCTIONS
+    match.begin(state, order, order.price, self_trade, 0 if order.price else MARKET_REMAINDER)
+    state.taker.is_triggered, state.taker.may_wait = True, not order.price and state.level >= MARKET_AUCTIONS
 
 
 cdef inline bint _match_hidden(State* state, const Instrument* instrument) noexcept:

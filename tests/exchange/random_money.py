@@ -1,0 +1,141 @@
+"""Random batches with what the newest level adds: balances, the trading day, and more kinds of orders."""
+
+from __future__ import annotations
+
+from exchange_tools import rules_batch, terms
+from random_batches import BANDS, DAY, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
+
+from matchengine.exchange.codec import pack_batch_header
+from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
+from matchengine.exchange.levels import BALANCES
+from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_asset, pack_funding, pack_naming
+from matchengine.exchange.types import (
+    A_DAY,
+    WHOLE_RATE,
+    AttributeFlag,
+    CommandType,
+    Limit,
+    MovementKind,
+    OrdType,
+    Rule,
+    Side,
+    TimeInForce,
+)
+
+BASE, QUOTE = 1, 2
+DAYS = (Rule.CALENDAR, Rule.END_DAY)
+MINIMUMS = (Rule.MIN_QUANTITY, Rule.MIN_AMOUNT)
+
+
+class MoneyMarket(Market):
+    """Accounts have enough for a few orders, so that holds matter."""
+
+    def vary(self):
+        self.makers += [self._take_profit, self._activated, self._by_amount, self._new_stop_price, self._for_uncrossing]
+        super().vary()
+        self.rules += self.pick(([], [FEES], [DAYS], [FEES, SCHEDULE]))
+        self.has_assets, self.wealth = self.chance.random() < 0.75, self.pick((1, 3, 3, 10, 1000))
+        self.max_fee = self.pick((0, 500, 20_000, WHOLE_RATE))
+        self.lasting = self.pick((self.lasting, (GTC, DAY)))
+
+    def _themes(self):
+        stops = [self._take_profit, self._activated, self._trailing_stop, self._stop]
+        buyers = [self._market, self._by_amount, self._immediate]
+        return [
+            *self.chance.sample(super()._themes(), 5),
+            ([*stops, self._new_stop_price, self._replace, self._market], [], []),
+            ([self._oco, self._oco, self._new_stop_price, self._reduce, self._replace], [MINIMUMS], []),
+            ([*buyers, self._iceberg, self._floating], [SHARES, FEES], []),
+            ([*buyers, *stops], [BANDS, BANDS], []),
+            (
+                [*3 * [self._for_uncrossing], self._replace, self._stop],
+                [PHASE, PHASE, (Rule.MAX_AMOUNT,)],
+                [Limit.MAX_ORDER_AMOUNT],
+            ),
+            ([self._for_auction, self._for_uncrossing, self._oco, self._floating], [PHASE, SCHEDULE, DAYS], []),
+        ]
+
+    # --- orders ----------------------------------------------------------------------------
+
+    def _flagged(self, flags, records):
+        """The records of a command, whose attributes get flags."""
+        records = records if len(records) > COMMAND.size else terms() + records
+        flags = self.chance.randrange(9) if self._is_odd() else flags
+        return records[:TERMS_FLAGS_AT] + bytes([flags]) + records[TERMS_FLAGS_AT + 1 :]
+
+    def _take_profit(self, **more):
+        return self._flagged(AttributeFlag.TAKE_PROFIT, self._stop(**more))
+
+    def _activated(self, **more):
+        return self._flagged(AttributeFlag.ACTIVATION, self._trailing_stop(least=self.pick(self.prices), **more))
+
+    def _oco(self):
+        if self.chance.random() < 0.7:
+            return super()._oco()
+        account, name, instrument, side, *_ = self._open_order()
+        return self.pick((self._take_profit, self._activated))(place=(account, instrument, side), partner=name)
+
+    def _by_amount(self):
+        order = self._new(OrdType.MARKET, self.pick((IOC, IOC, GTC, DAY)), quantity=self._amount())
+        return self._flagged(AttributeFlag.BY_AMOUNT, order)
+
+    def _for_uncrossing(self):
+        return self._new(OrdType.MARKET, self.pick((None, None, TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)))
+
+    def _new_stop_price(self):
+        account, name, *_, leaves = self._open_order()
+        change = COMMAND.pack(CommandType.REPLACE, 0, 0, 65, 0, account, 0, 0, name, 0, self.pick((leaves, 1)))
+        return terms(stop=self.pick(self.prices)) + self.pick((change, change, self._replace()))
+
+    # --- what operators send ---------------------------------------------------------------
+
+    def _rule(self, rule):
+        if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and self.chance.random() < 0.7:
+            rebates = (-1, -self.max_fee, -WHOLE_RATE) * (rule == Rule.MAKER_FEE)
+            return [(rule, self.pick((self.max_fee, self.max_fee // 3, *rebates)))]
+        return super()._rule(rule)
+
+    def aside(self, engine, time):
+        if engine.level >= BALANCES and not engine.assets:
+            yield from ((packed, time) for packed in self._opening(engine))
+        if engine.level >= BALANCES and self.chance.random() < 0.15:
+            yield self._administration(engine), max(time - self.pick((0, 5 * self.pace, A_DAY)), 0)
+
+    def _opening(self, engine):
+        """Batches that add two assets, name them for the instruments without orders, and fund the accounts."""
+        if not self.has_assets:
+            return
+        yield pack_asset("BASE", self.pick((0, 8, 18)))
+        yield pack_asset("QUOTE", self.pick((2, 3, 9, 18)))
+        for each in engine.instruments:
+            # An asset may be the base of one instrument and the quote of another.
+            base, quote = self.pick((*5 * [(BASE, QUOTE)], (QUOTE, BASE)))
+            fee_account = self.pick((77, 77, *self.accounts[:1]))
+            yield pack_naming(
+                AssetNaming(each.number, base, quote, fee_account, self.max_fee, self.chance.random() < 0.3)
+            )
+        yield pack_funding([self._request(engine, account, side) for account in self.accounts for side in Side])
+
+    def _administration(self, engine):
+        """A batch that moves money, ends a day, or repairs the time."""
+        pick, kinds = self.pick, (MovementKind.DEPOSIT, MovementKind.TRANSFER, MovementKind.WITHDRAWAL_RESERVED)
+        if self.chance.random() < 0.3 or not self.has_assets:
+            return pick((pack_batch_header(KIND_TIME, 0), rules_batch((Rule.END_DAY, 1))))
+        requests = [self._request(engine, pick(self.accounts), pick(list(Side)), pick(kinds)) for _ in range(4)]
+        ends = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
+        requests += [FundingRequest(pick(ends), each.source, each.number) for each in engine.open_withdrawals()[:1]]
+        return pack_funding(requests)
+
+    def _request(self, engine, account, side, kind=MovementKind.DEPOSIT):
+        """It is about what some orders of a side hold."""
+        assets = (
+            engine.instrument_assets(self.instruments[0]) if self.instruments[0] <= len(engine.instruments) else None
+        )
+        if assets is None:
+            return FundingRequest(kind, "bank", 0, account, side, self._quantity())
+        asset, unit = (assets.base, assets.base_per_lot)
+        if side == Side.BUY:
+            asset, unit = assets.quote, assets.quote_per_amount * self.pick(self.prices)
+        amount = min(unit * self._quantity() * self.wealth + self.pick((0, 0, 1, 7)), 10**38 // 3)
+        other = self.pick(self.accounts) if kind == MovementKind.TRANSFER else 0
+        return FundingRequest(kind, "bank", 0, account, asset, amount, other)
