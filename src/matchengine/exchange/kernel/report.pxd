@@ -118,12 +118,12 @@ cdef inline void all_canceled(
 
 cdef inline void _add_shortfall(const State* state, Report* report) noexcept:
     """Two numbers of 96 bits stand in the place of a trade's id, price and quantity."""
-    cdef uint128_t most = (<uint128_t> 1 << 96) - 1, amount
+    cdef uint128_t most = (<uint128_t> 1 << 96) - 1, needed, available
     if report.reason == INSUFFICIENT_FUNDS:
-        amount = smaller(state.needed, most)
-        memcpy(&report.trade_id, &amount, 12)
-        amount = smaller(state.available, most)
-        memcpy(<char*> &report.trade_id + 12, &amount, 12)
+        needed, available = smaller(state.needed, most), smaller(state.available, most)
+        report.trade_id = <uint64_t> needed
+        report.last_px = <int64_t> (<uint64_t> (needed >> 64) | <uint64_t> available << 32)
+        report.last_qty = <int64_t> <uint64_t> (available >> 32)
 
 
 # --- book updates ----------------------------------------------------------------------------
