@@ -4,7 +4,7 @@
 Each imports only those above it in this list:
 
 * data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
-* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``
+* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``
 * the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
   ``check``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``

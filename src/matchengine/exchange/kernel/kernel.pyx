@@ -634,7 +634,8 @@ cdef Sum _sum(number) except *:
 cdef list _converted(list numbers, units):
     """Fees in the quote asset stay as they are."""
     mosts = [MAX_SUM] * 5 + [INT64_MAX] * 3
-    return [_exact(number, unit, units, most) for number, unit, most in zip(numbers, POSITION_UNITS, mosts)] + numbers[8:]
+    exact = [_exact(number, unit, units, most) for number, unit, most in zip(numbers, POSITION_UNITS, mosts)]
+    return exact + numbers[8:]
 
 
 cdef object _exact(value, unit, units, most=INT64_MAX):
@@ -691,7 +692,8 @@ cdef class FrozenKernel:
         yield from self._list(freeze.hidden_orders, freeze.first_hidden(state, 0), COUNTED)
         for kind in (DISPLAYED, WAITING):
             for number in numbers:
-                yield from self._list(freeze.orders, book.first_of(state, instrument_at(state, number), kind, 0), COUNTED)
+                first = book.first_of(state, instrument_at(state, number), kind, 0)
+                yield from self._list(freeze.orders, first, COUNTED)
         yield from self._list(freeze.endings, best_level(state, &state.endings).first, COUNTED)
         for number in numbers:
             yield from self._list(freeze.trails, freeze.first_trail(state, number, BUY), COUNTED)

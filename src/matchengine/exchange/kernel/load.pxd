@@ -239,7 +239,9 @@ cdef inline bint _can_be_recorded(const Order* order, const Attributes* sent) no
     if how.parts & ~(HAS_NOTIONAL | HAS_ATTRIBUTES | LACKS_FILLS):
         return False
     # No order trades more than 2^63 lots at 2^63 ticks.
-    if how.parts & HAS_NOTIONAL and (how.parts & LACKS_FILLS or not order.notional.value or order.notional.value >> 126):
+    if how.parts & HAS_NOTIONAL and (
+        how.parts & LACKS_FILLS or not order.notional.value or order.notional.value >> 126
+    ):
         return False
     return not how.parts & HAS_ATTRIBUTES or sent.type == TERMS
 

@@ -76,7 +76,8 @@ cdef inline void _pay(
 cdef inline void _collect_fee(
     State* state, const Instrument* instrument, const Order* payer, const Settlement* settlement
 ) noexcept:
-    cdef Balance* fees = balance_at(state, names.add_balance(state, instrument.assets.fee_account, settlement.fee_asset))
+    cdef uint32_t slot = names.add_balance(state, instrument.assets.fee_account, settlement.fee_asset)
+    cdef Balance* fees = balance_at(state, slot)
     fees.free += settlement.fee
     report.fee_collected(state, fees, payer, settlement.fee)
 

@@ -21,7 +21,9 @@ cdef inline void go_on(State* state) noexcept:
     cdef Instrument* instrument = instrument_at(state, state.first_moved)
     cdef int64_t first = state.taker.first_price, last = instrument.last_price
     # The taker's first trade came before its last one, and its others lie in between.
-    if _keep_reached(state, instrument, first) or (state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, first)):
+    if _keep_reached(state, instrument, first):
+        return
+    if state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, first):
         return
     state.taker.first_price = 0
     if _follow(state, instrument, last) or _keep_reached(state, instrument, last):
