@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import RESET, STATE, Desk, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.errors import GapError
 from matchengine.v1 import exchange_pb2 as pb
@@ -146,6 +146,16 @@ async def test_a_market_order_waits_for_an_auction_and_is_cut_to_its_funds(desk)
         assert await at.hear(1) == ["C C y 5 0 0"]
 
 
+async def test_an_order_without_a_time_in_force_ends_with_the_trading_day(desk):
+    async with desk() as at:
+        at.send("D", "stays", {59: 1})
+        at.send("D", "day")
+        await at.hear(2)
+        await at.exchange.set_rules("XYZ", phase=pb.PHASE_CLOSED)
+        assert await at.hear(1, (150, 11, 59)) == ["C day 0"]
+        assert (await at.reader.order(cl_ord_id="stays")).found
+
+
 async def test_an_order_if_touched_waits_for_a_better_price_which_can_be_replaced(desk):
     touched = {40: "J", 99: 45, 44: 46}
     async with desk() as at:
@@ -165,6 +175,15 @@ async def test_an_order_if_touched_waits_for_a_better_price_which_can_be_replace
         at.send("G", "late", touched | {41: "z", 99: 39})
         at.send("G", "less", touched | {41: "z", 99: 40, 38: 8})
         assert await at.hear(3, (150, 38, 58)) == ["D 9", "9: INVALID_STOP_PRICE", "5 8"]
+
+
+async def test_below_their_level_the_orders_are_rejected_with_the_remedy(gateway):
+    async with gateway() as (alice, reader):
+        await log_on(alice)
+        at = Desk(alice, None, reader)
+        at.send("D", "x", {55: "ACME", 40: "J", 99: 45})
+        assert "cluster upgrade" in (await at.hear(1, (58,)))[0]
+        assert await reader.open_orders() == []
 
 
 async def test_an_oco_leg_is_restated_when_the_other_one_is_lowered(desk):

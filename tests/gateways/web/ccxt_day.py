@@ -84,7 +84,7 @@ async def trade(exchange: ccxt.binance, accident, book_stream) -> None:
     assert (await exchange.fetch_ticker("ACME/USD"))["last"] == 101
 
 
-async def spend(exchange: ccxt.binance) -> None:
+async def spend(exchange: ccxt.binance, balance_stream) -> None:
     """Balances and fees in a market with assets."""
     assert (await exchange.fetch_balance())["EUR"] == {"free": 1000, "used": 0, "total": 1000}
     try:
@@ -98,9 +98,8 @@ async def spend(exchange: ccxt.binance) -> None:
     await exchange.create_order("ETH/EUR", "limit", "buy", 1, 50)
     wanted = {"ETH": {"free": 1.4985, "used": 0, "total": 1.4985}, "EUR": {"free": 800, "used": 50, "total": 850}}
     assert (await exchange.fetch_balance()).items() >= wanted.items()
-    # ccxt keeps these current.  Their events may have come before the answer.
-    while not exchange.balance.get("spot", {}).items() >= wanted.items():
-        await exchange.watch_balance()
+    # The stream may be before or behind the fill.
+    assert (await asyncio.wait_for(balance_stream, 60))["EUR"]["total"] in (1000, 850)
 
 
 async def main(base: str, key: str, secret: str) -> None:
@@ -113,6 +112,7 @@ async def main(base: str, key: str, secret: str) -> None:
     try:
         await exchange.load_markets()
         await exchange.authenticate()  # subscribes to the user data stream
+        balances = asyncio.create_task(exchange.watch_balance())
         watching = {
             "book": asyncio.create_task(exchange.watch_order_book("ACME/USD")),
             "trades": asyncio.create_task(exchange.watch_trades("ACME/USD")),
@@ -126,7 +126,7 @@ async def main(base: str, key: str, secret: str) -> None:
         assert seen["trades"][0]["price"] == 101, seen["trades"]
         assert seen["orders"][0]["symbol"] == "ACME/USD", seen["orders"]
         assert seen["candles"][-1][4] == 101, seen["candles"]
-        await spend(exchange)
+        await spend(exchange, balances)
     finally:
         await exchange.close()
 

@@ -17,6 +17,7 @@ from matchengine.gateways.fix.orders import NO_ORDER
 from matchengine.gateways.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import client_id, is_open
+from matchengine.venue.client.rejections import known_text
 from matchengine.venue.typed_records import AnyReport
 
 Body: TypeAlias = list[tuple[int, str | int]]
@@ -157,8 +158,8 @@ def _now() -> str:
 
 
 def reason_in(rejection: pb.Report) -> str:
-    """Text (58) for a rejection by the exchange: the name of the reason, and behind a colon its figures, if any."""
-    return f"{rejection.reason}: {rejection.text}" if rejection.text else rejection.reason
+    """Text (58) for a rejection by the exchange: the name of the reason, and behind a colon what else is known."""
+    return f"{rejection.reason}: {text}" if (text := known_text(rejection)) else rejection.reason
 
 
 def rejected_order(message: Message, namesake: AnyReport | None, reason: str, account: str) -> OutgoingMessage:

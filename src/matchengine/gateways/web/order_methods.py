@@ -33,7 +33,7 @@ from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_tracker import report_of
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, read_facts
+from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text, read_facts
 
 logger = logging.getLogger(__name__)
 
@@ -66,8 +66,8 @@ async def _execute(gateway: WebGateway, call: Call, step: str, command: pb.Comma
 
 async def _why(gateway: WebGateway, call: Call, command: pb.Command | None, rejected: pb.Report) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
-    if rejected.text or command is None:
-        return rejection(rejected.reason, rejected.text)
+    if (text := known_text(rejected)) or command is None:
+        return rejection(rejected.reason, text)
     facts = await read_facts(gateway.reader_of(call), command) if call.wants_figures else RejectionFacts()
     return rejection(rejected.reason, explain_rejection(command, rejected.reason, facts))
 

@@ -144,6 +144,14 @@ def explain_rejection(command: pb.Command, reason: str, facts: RejectionFacts) -
     return rejected.wrong_number(reason) or _RULES.get(reason, "").format_map(rejected.words())
 
 
+def known_text(rejection: pb.Report) -> str:
+    """What a report tells beyond its reason, for a command that a gateway has made; often nothing."""
+    # Such a command is well-formed, so it is unknown only to a cluster below its level.
+    if rejection.reason == "UNKNOWN_COMMAND":
+        return "this needs a higher feature level; upgrade the nodes, and run `matchengine cluster upgrade`"
+    return rejection.text
+
+
 def explain_listing(symbol: str, reason: str) -> str:
     """Why the exchange has not added, changed or delisted an instrument; empty as for :func:`explain_rejection`."""
     return _OF_LISTINGS.get(reason, "").format(symbol=symbol)

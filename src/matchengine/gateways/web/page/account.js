@@ -191,8 +191,8 @@ function tellRepetition() {
 
 const side = (isBuy) => (isBuy ? ["buy", "buy"] : ["sell", "sell"]);
 
-function fill({ isBuyer, price, qty, time }) {
-  return row([side(isBuyer), price, qty, [timeOf(time), "quiet"]]);
+function fill({ isBuyer, price, qty, time, isBusted }) {
+  return row([side(isBuyer), price, qty, [isBusted ? "busted" : timeOf(time), "quiet"]]);
 }
 
 function describe({ status, executedQty, cummulativeQuoteQty, origQty }) {
