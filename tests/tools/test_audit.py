@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from random_batches import random_batch
 
 from command_line import run_here
+from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.full_reports import unpack_full_reports
-from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.layout import BOOK_UPDATE, KIND_TIME
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Side
@@ -210,6 +211,20 @@ def test_the_backup_has_the_state_before_the_time(tmp_path, level):
     machine = SessionMachine(ExchangeStateMachine(is_recorded=True))
     machine.restore(read_state(file))
     assert (machine.levels.machine, [*machine.inner.snapshot()]) == (level, history.snapshots[4])
+
+
+@pytest.mark.parametrize("checkpoints", [(), (3,), (3, 6), (5,), (2, 6, 7)])
+def test_the_state_at_a_time_is_found_behind_stamps_that_were_ahead(tmp_path, checkpoints):
+    exchange, journal = RecordedExchange(), Journal.open(OsFileSystem(), tmp_path / "journal")
+    for index, command in enumerate([*LISTINGS, ORDERS[0], pack_batch(b"", KIND_TIME), *ORDERS[1:]], 1):
+        stamp = (START + (10**6 if index == 3 else index)) * SECOND
+        exchange.apply([Entry(index, 1, data=command, appended_at=stamp, level=NEWEST_LEVEL)])
+        journal.append(next(exchange.journal.view.tables[-1].batches(index - 1)))
+        if index in checkpoints:
+            journal.add_checkpoint(index, stamp, exchange.snapshot())
+    journal.seal()
+    journal.write()
+    assert audited(tmp_path, "--until", at(6))[:2] == (0, [(1, 5, "confirmed"), (6, 7, "not asked for")])
 
 
 def test_a_newer_level_is_no_difference(tmp_path):

@@ -83,8 +83,8 @@ class Venue:
 
 
 def instants(start, count, **fields):
-    schedule = Venue(start, fields).engine.calendars.schedules["C1"]
-    return [f"{shown(time)} {EVENT_NAMES[event]}" for time, event in schedule.instants[:count]]
+    timetable = Venue(start, fields).engine.calendars.timetables["C1"]
+    return [f"{shown(time)} {EVENT_NAMES[event]}" for time, event in timetable.instants[:count]]
 
 
 SYDNEY = {"time_zone": "Australia/Sydney", "phases": ["07:00 pre-open", "10:00 continuous", "16:00 closed"]}

@@ -22,7 +22,7 @@ from matchengine.cli.instrument_assets import (
 )
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
-from matchengine.cli.show import clock, console, to_json
+from matchengine.cli.show import clock, console, moment, to_json
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import RuleArguments
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -256,7 +256,7 @@ def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
         rows.append(("gap", "earlier phases may be missing"))
     rows += [(f"began at {clock(each.exchange_time)}", _phase_name(each.phase)) for each in status.phase_changes]
     if status.phase_ends:
-        rows.append(("ends at", clock(status.phase_ends)))
+        rows.append(("ends at", moment(status.phase_ends).partition(".")[0]))
     if status.last_price:
         rows.append(("last price", status.last_price))
     if status.volume:

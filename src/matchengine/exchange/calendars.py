@@ -6,12 +6,12 @@ behind the exchange's time.  A calendar acts only by settings, as an operator wo
 
 ::
 
-    batch    = header, whose count is that of the numbers | u8 action | u8 length | name | u32 instrument* | schedule
-    schedule = i64 since | i64 until | u8 phase at since | u16 bytes | u16 instants | definition
-               | (i64 time | u8 event)*
-    table    = u32 calendars | (u8 length | name | u32 instruments | u32 instrument* | schedule)*, by name
+    batch     = header, whose count is that of the numbers | u8 action | u8 length | name | u32 instrument* | timetable
+    timetable = i64 since | i64 until | u8 phase at since | u16 bytes | u16 instants | definition
+                | (i64 time | u8 event)*
+    table     = u32 calendars | (u8 length | name | u32 instruments | u32 instrument* | timetable)*, by name
 
-Only ASSIGN has instruments, and only SET and EXTEND have a schedule.  In the table, ``since`` is 0.
+Only ASSIGN has instruments, and only SET and EXTEND have a timetable.  In the table, ``since`` is 0.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ NEVER: Final = MAX_INT64 + 1
 
 _BYTE: Final = Struct("<B")
 _NUMBER: Final = Struct("<I")
-_SCHEDULE: Final = Struct("<qqBHH")
+_TIMETABLE: Final = Struct("<qqBHH")
 _INSTANT: Final = Struct("<qB")
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 
 #: instrument, rule, value
-Setting: TypeAlias = tuple[int, Rule, int]
+RuleChange: TypeAlias = tuple[int, Rule, int]
 #: The present phase of an instrument.  Settings are made on demand, and each has to be executed before the next.
 PhaseOf: TypeAlias = Callable[[int], int]
 _Take: TypeAlias = Callable[[int], bytes]
@@ -73,7 +73,7 @@ class Instant(NamedTuple):
     event: int
 
 
-class Schedule(msgspec.Struct, frozen=True):
+class Timetable(msgspec.Struct, frozen=True):
     """All ``instants`` of a ``definition`` up to the time ``until``; before the first one, ``phase`` holds."""
 
     definition: str
@@ -81,8 +81,8 @@ class Schedule(msgspec.Struct, frozen=True):
     instants: tuple[Instant, ...]
     until: int
 
-    def split(self, time: int) -> tuple[tuple[Instant, ...], Schedule]:
-        """The instants up to a time, and the schedule from then on."""
+    def split(self, time: int) -> tuple[tuple[Instant, ...], Timetable]:
+        """The instants up to a time, and the timetable from then on."""
         at = bisect_right(self.instants, (time, DAY_END))
         phase = next((event for _, event in reversed(self.instants[:at]) if event != DAY_END), self.phase)
         return self.instants[:at], replace(self, phase=phase, instants=self.instants[at:])
@@ -90,14 +90,14 @@ class Schedule(msgspec.Struct, frozen=True):
     def pack(self, since: int = 0) -> bytes:
         """Its bytes; ``phase`` has held at ``since``."""
         text = self.definition.encode()
-        head = _SCHEDULE.pack(since, self.until, self.phase, len(text), len(self.instants))
+        head = _TIMETABLE.pack(since, self.until, self.phase, len(text), len(self.instants))
         return b"".join((head, text, *(_INSTANT.pack(*each) for each in self.instants)))
 
 
-def pack_change(action: CalendarAction, name: str, instruments: Sequence[int] = (), schedule: bytes = b"") -> bytes:
-    """A batch; ``schedule`` is the result of :meth:`Schedule.pack`."""
+def pack_change(action: CalendarAction, name: str, instruments: Sequence[int] = (), timetable: bytes = b"") -> bytes:
+    """A batch; ``timetable`` is the result of :meth:`Timetable.pack`."""
     header = pack_batch_header(KIND_CALENDAR, len(instruments))
-    return b"".join((header, _BYTE.pack(action), _pack_name(name), *map(_NUMBER.pack, instruments), schedule))
+    return b"".join((header, _BYTE.pack(action), _pack_name(name), *map(_NUMBER.pack, instruments), timetable))
 
 
 def is_name(name: str) -> bool:
@@ -106,10 +106,10 @@ def is_name(name: str) -> bool:
 
 
 class Calendars:
-    """``schedules`` has the calendars by name.  ``due`` is the first of all their instants, or NEVER."""
+    """``timetables`` has the calendars by name.  ``due`` is the first of all their instants, or NEVER."""
 
     def __init__(self) -> None:
-        self.schedules: dict[str, Schedule] = {}
+        self.timetables: dict[str, Timetable] = {}
         self.due = NEVER
         #: The name of its calendar, by the number of an instrument.
         self._followed: dict[int, str] = {}
@@ -120,16 +120,16 @@ class Calendars:
 
     def next_phase(self, instrument: int) -> int:
         """When its calendar next begins a phase in an instrument, or 0."""
-        instants = self.schedules[self._followed[instrument]].instants if instrument in self._followed else ()
+        instants = self.timetables[self._followed[instrument]].instants if instrument in self._followed else ()
         return next((time for time, event in instants if event != DAY_END), 0)
 
     # --- time ------------------------------------------------------------------------------
 
-    def pass_time(self, time: int, phase_of: PhaseOf) -> Iterator[Setting]:
+    def pass_time(self, time: int, phase_of: PhaseOf) -> Iterator[RuleChange]:
         """What the instants up to a time bring about.  Of several, only one end of a day and the last phase count."""
-        for name in sorted(self.schedules):
-            passed, rest = self.schedules[name].split(time)
-            self.schedules[name], events = rest, [event for _, event in passed]
+        for name in sorted(self.timetables):
+            passed, rest = self.timetables[name].split(time)
+            self.timetables[name], events = rest, [event for _, event in passed]
             wanted = [event for event in events if event in (Phase.CLOSED, DAY_END)][:1]
             if any(event != DAY_END for event in events) and wanted != [rest.phase]:
                 wanted.append(rest.phase)
@@ -138,15 +138,15 @@ class Calendars:
 
     def turn_back(self) -> None:
         """Forget all instants, which are those of a wrong time; the leader sends the right ones."""
-        self.schedules = {name: replace(each, instants=(), until=0) for name, each in self.schedules.items()}
+        self.timetables = {name: replace(each, instants=(), until=0) for name, each in self.timetables.items()}
         self._note_due()
 
     def _note_due(self) -> None:
-        self.due = min((each.instants[0].time for each in self.schedules.values() if each.instants), default=NEVER)
+        self.due = min((each.instants[0].time for each in self.timetables.values() if each.instants), default=NEVER)
 
     # --- changes ---------------------------------------------------------------------------
 
-    def execute(self, batch: bytes, count: int, time: int, phase_of: PhaseOf) -> Reason | Iterable[Setting]:
+    def execute(self, batch: bytes, count: int, time: int, phase_of: PhaseOf) -> Reason | Iterable[RuleChange]:
         """The settings that a batch brings about, or the reason of a refusal, which changes nothing.
 
         ``phase_of`` raises KeyError for an unknown instrument.
@@ -155,7 +155,7 @@ class Calendars:
         try:
             action, name = CalendarAction(reader.take(1)[0]), _read_name(reader.take)
             numbers = _read_numbers(reader.take, count if action == CalendarAction.ASSIGN else 0)
-            dated = _read_schedule(reader.take) if action in (CalendarAction.SET, CalendarAction.EXTEND) else None
+            dated = _read_timetable(reader.take) if action in (CalendarAction.SET, CalendarAction.EXTEND) else None
             reader.require_end()
         except ValueError:
             return Reason.MALFORMED_BATCH
@@ -165,31 +165,31 @@ class Calendars:
             return self._assign(name, numbers, phase_of)
         if self.instruments(name):
             return Reason.INVALID_RULE
-        self.schedules.pop(name, None)
+        self.timetables.pop(name, None)
         self._note_due()
         return ()
 
     def _set(
-        self, action: CalendarAction, name: str, since: int, schedule: Schedule, *, time: int, phase_of: PhaseOf
-    ) -> Reason | Iterable[Setting]:
-        old = self.schedules.get(name)
-        is_same = old is not None and old.definition == schedule.definition
+        self, action: CalendarAction, name: str, since: int, timetable: Timetable, *, time: int, phase_of: PhaseOf
+    ) -> Reason | Iterable[RuleChange]:
+        old = self.timetables.get(name)
+        is_same = old is not None and old.definition == timetable.definition
         if not name:
             return Reason.MALFORMED_BATCH
         # The exchange's time may have been set back since the instants were computed.
         if since > time or (action == CalendarAction.EXTEND and not is_same):
             return Reason.INVALID_RULE
-        if old is None and len(self.schedules) >= MAX_CALENDARS:
+        if old is None and len(self.timetables) >= MAX_CALENDARS:
             return Reason.INVALID_RULE
-        new = self.schedules[name] = schedule.split(time)[1]
+        new = self.timetables[name] = timetable.split(time)[1]
         self._note_due()
         # A phase that an operator has begun stays until the calendar says something new.
         if old is not None and is_same and old.phase == new.phase:
             return ()
         return _settings(self.instruments(name), [new.phase], phase_of, is_passing=False)
 
-    def _assign(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Reason | Iterable[Setting]:
-        if name and name not in self.schedules:
+    def _assign(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Reason | Iterable[RuleChange]:
+        if name and name not in self.timetables:
             return Reason.INVALID_RULE
         try:
             if Phase.DELISTED in [phase_of(number) for number in numbers]:
@@ -198,7 +198,7 @@ class Calendars:
             return Reason.UNKNOWN_INSTRUMENT
         return self._follow(name, numbers, phase_of)
 
-    def _follow(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Iterator[Setting]:
+    def _follow(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Iterator[RuleChange]:
         for number in numbers:
             if self._followed.get(number, "") == name:
                 continue
@@ -209,7 +209,7 @@ class Calendars:
             self._followed[number] = name
             yield number, Rule.CALENDAR, 1
             yield from ((number, rule, 0) for rule in _DAILY)
-            yield from _settings([number], [self.schedules[name].phase], phase_of, is_passing=False)
+            yield from _settings([number], [self.timetables[name].phase], phase_of, is_passing=False)
 
     def relist(self, instrument: int, successor: int) -> None:
         """An instrument is delisted; ``successor`` follows its calendar, unless that is 0."""
@@ -220,10 +220,10 @@ class Calendars:
 
     def pack(self) -> Iterator[bytes]:
         """The table as it is at the call, in chunks of less than 1 MiB."""
-        chunks = [_NUMBER.pack(len(self.schedules))]
-        for name, schedule in sorted(self.schedules.items()):
+        chunks = [_NUMBER.pack(len(self.timetables))]
+        for name, timetable in sorted(self.timetables.items()):
             numbers = self.instruments(name)
-            chunks.append(b"".join((_pack_name(name), *map(_NUMBER.pack, (len(numbers), *numbers)), schedule.pack())))
+            chunks.append(b"".join((_pack_name(name), *map(_NUMBER.pack, (len(numbers), *numbers)), timetable.pack())))
         return iter(chunks)
 
     def read(self, take: _Take, is_listed: Callable[[int], bool]) -> None:
@@ -231,19 +231,19 @@ class Calendars:
         last = ""
         for _ in range(*_NUMBER.unpack(take(_NUMBER.size))):
             name = _read_name(take)
-            if name <= last or len(self.schedules) == MAX_CALENDARS:
+            if name <= last or len(self.timetables) == MAX_CALENDARS:
                 raise ValueError(f"snapshot: the calendar {name!r} is out of order, or one too many")
             for number in _read_numbers(take, *_NUMBER.unpack(take(_NUMBER.size))):
                 if number in self._followed or not is_listed(number):
                     raise ValueError(f"snapshot: instrument {number} cannot follow the calendar {name!r}")
                 self._followed[number] = name
-            self.schedules[name], last = _read_schedule(take)[1], name
+            self.timetables[name], last = _read_timetable(take)[1], name
         self._note_due()
 
 
 def _settings(
     instruments: Iterable[int], events: Sequence[int], phase_of: PhaseOf, *, is_passing: bool = True
-) -> Iterator[Setting]:
+) -> Iterator[RuleChange]:
     """Those that bring events about.  The day of a halted instrument ends as well, when its end ``is_passing``."""
     for number in instruments:
         for event in events:
@@ -270,13 +270,13 @@ def _read_numbers(take: _Take, count: int) -> list[int]:
     return [_NUMBER.unpack(take(_NUMBER.size))[0] for _ in range(count)]
 
 
-def _read_schedule(take: _Take) -> tuple[int, Schedule]:
-    """``since``, and the schedule."""
-    since, until, phase, size, count = _SCHEDULE.unpack(take(_SCHEDULE.size))
+def _read_timetable(take: _Take) -> tuple[int, Timetable]:
+    """``since``, and the timetable."""
+    since, until, phase, size, count = _TIMETABLE.unpack(take(_TIMETABLE.size))
     definition = take(size).decode()
     instants = tuple(map(Instant._make, _INSTANT.iter_unpack(take(count * _INSTANT.size))))
     times = (0, since, *(time for time, _ in instants), until)
     is_known = phase in SCHEDULED_PHASES and all(event in (*SCHEDULED_PHASES, DAY_END) for _, event in instants)
     if not is_known or any(earlier > later for earlier, later in pairwise(times)):
         raise ValueError("snapshot: a calendar has an unknown phase, or its instants are out of order")
-    return since, Schedule(definition, phase, instants, until)
+    return since, Timetable(definition, phase, instants, until)

@@ -15,7 +15,7 @@ from typing import Final, NoReturn, TypeAlias, TypeVar, cast
 from matchengine.exchange import layout, levels
 from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
-from matchengine.exchange.calendars import NEVER, Calendars, Setting
+from matchengine.exchange.calendars import NEVER, Calendars, RuleChange
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -177,7 +177,8 @@ class MatchingEngine(EngineQueries):
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int = 0
     ) -> bytes | BatchExecution:
         """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`; the answer itself if it needs little work."""
-        if self._is_changing or self._must_change_over or time_ns >= self.calendars.due:
+        due = self.calendars.due
+        if self._is_changing or self._must_change_over or (time_ns >= due and due != NEVER):
             return self.begin(batch, time_ns, granted, index)
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
@@ -241,7 +242,7 @@ class MatchingEngine(EngineQueries):
         self._is_changing = False
         yield reports, answer
 
-    def _set_ahead(self, settings: Iterable[Setting], index: int) -> Generator[None, None, None]:
+    def _set_ahead(self, settings: Iterable[RuleChange], index: int) -> Generator[None, None, None]:
         """Set rules ahead of the batch under way; their reports are among its notices."""
         books = self._books
         for place, (instrument, rule, value) in enumerate(settings, 1):

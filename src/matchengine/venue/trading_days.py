@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
@@ -24,7 +24,7 @@ from matchengine.exchange.calendars import (
     CalendarAction,
     Calendars,
     Instant,
-    Schedule,
+    Timetable,
     pack_change,
 )
 from matchengine.exchange.types import A_DAY, MAX_INT64, Phase
@@ -102,8 +102,8 @@ class TradingDays:
         # From yesterday on, so that it holds whichever clock stamps the batch.
         since, until = max(now - A_DAY, 0), min(now + _PLANNED_NS, MAX_INT64)
         definition = msgspec.json.encode(self.fields()).decode()
-        schedule = Schedule(definition, Phase.CONTINUOUS, tuple(self._instants(since, until)), until)
-        return pack_change(action, name, schedule=schedule.split(since)[1].pack(since))
+        timetable = Timetable(definition, Phase.CONTINUOUS, tuple(self._instants(since, until)), until)
+        return pack_change(action, name, timetable=timetable.split(since)[1].pack(since))
 
     def _instants(self, since: int, until: int) -> Iterator[Instant]:
         """Those from a whole trading day before ``since`` on."""
@@ -137,15 +137,15 @@ def extensions(calendars: Calendars, now: int) -> list[bytes]:
     """The batches that give later instants to those calendars that need them."""
     return [
         days.pack(CalendarAction.EXTEND, name, now)
-        for name, schedule in calendars.schedules.items()
-        if schedule.until < min(now + _LEFT_NS, MAX_INT64) and (days := _stored(name, schedule.definition))
+        for name, timetable in calendars.timetables.items()
+        if timetable.until < min(now + _LEFT_NS, MAX_INT64) and (days := _stored(name, timetable.definition))
     ]
 
 
-def stored_fields(definition: str) -> dict[str, object]:
-    """The fields in the definition of a schedule; ValueError if a raw command has stored another text."""
+def stored_fields(definition: str) -> dict[str, Any]:
+    """The fields in the definition of a timetable; ValueError if a raw command has stored another text."""
     try:
-        return msgspec.json.decode(definition, type=dict[str, object])
+        return msgspec.json.decode(definition, type=dict[str, Any])
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"definition: {error}") from None
 

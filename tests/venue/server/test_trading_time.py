@@ -57,6 +57,7 @@ async def test_a_calendar_is_set_assigned_read_and_removed(venue):
             (partial(client.assign_calendar, "X", ["NONE"]), "NONE"),
             (partial(client.set_calendar, "a b", **NEVER_OPEN), "name: 'a b' is not 1 to 32"),
             (partial(client.set_calendar, "X", time_zone="Mars", **NEVER_OPEN), "time_zone: 'Mars' is not"),
+            (partial(client.set_rules, "ACME", closed_at=HOUR), "closed_at: ACME follows a calendar"),
             (partial(reader.calendars, "Y"), "there is no calendar 'Y'"),
         ):
             with pytest.raises(RefusedError, match=words):

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import aclosing, suppress
+from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final
 
@@ -52,13 +53,8 @@ def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
 
 
 def _by_second(trades: list[TradeRow]) -> Iterator[list[TradeRow]]:
-    """The trades of each second of the exchange's time, which never goes back."""
-    start = 0
-    while start < len(trades):
-        second = trades[start].exchange_time // _SECOND_NS
-        end = bisect_left(trades, (second + 1) * _SECOND_NS, start, key=attrgetter("exchange_time"))
-        yield trades[start:end]
-        start = end
+    """Each stretch of trades within one second of the exchange's time."""
+    return ([*stretch] for _, stretch in groupby(trades, lambda trade: trade.exchange_time // _SECOND_NS))
 
 
 class _LiveSums:

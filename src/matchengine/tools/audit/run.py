@@ -99,7 +99,7 @@ class Audit:
         self.exchange: ExchangeStateMachine | None = _new_exchange()
         self._money = MoneyAudit(self.exchange.engine.instrument_assets)
         self._source, self._since, self._until, self._on_progress = source, since, until, on_progress
-        self._first = 0
+        self._first = self._last = 0
 
     async def run(self) -> None:
         """Fill ``findings``.  Then ``exchange`` is the state at ``until``, behind the entry ``index``, or None."""
@@ -120,9 +120,11 @@ class Audit:
         for until, verdict in ((source.dropped, RangeVerdict.DROPPED), (self._first, RangeVerdict.SKIPPED)):
             if min(until, source.end) > self.index:
                 self._pass(min(until, source.end), verdict)
+        if self._until < MAX_INT64:
+            self._last = await self._last_before_until(times)
         stops = {*times, *(each.entry for each in source.hashes), source.end}
         for stop in sorted(each for each in stops if self._first <= each <= source.end):
-            is_late = times.get(stop, 0) >= self._until
+            is_late = times.get(stop, 0) >= self._until and stop > self._last
             is_reached = await self._reach(stop)
             if self.exchange is not None and self.findings.difference is None:
                 self._compare_balances(self.exchange)
@@ -134,6 +136,19 @@ class Audit:
             # More may have happened between the end of an old journal and ``until``.
             if not source.is_current:
                 self.exchange = None
+
+    async def _last_before_until(self, times: dict[int, int]) -> int:
+        """The last entry before the time ``until``.  If time has been repaired, earlier ones may have later times."""
+        last = max([self._source.dropped, *(entry for entry, time in times.items() if time < self._until)])
+        # The time of a checkpoint was not ahead if no later one is behind it.
+        end, least = self._source.end, 0
+        for entry in sorted((each for each in times if last < each <= end), reverse=True):
+            end, least = entry if times[entry] <= least else end, min(times[entry], least or MAX_INT64)
+        if last < end:
+            async with aclosing(self._source.batches(last, end)) as stream:
+                async for found in stream:
+                    last = max([last, *(each.index for each in found.batches if each.time < self._until)])
+        return last
 
     async def _reach(self, stop: int) -> bool:
         """Give the entries up to ``stop`` a verdict; False if a difference or the time ``until`` comes first."""
@@ -154,7 +169,7 @@ class Audit:
         entry = number = 0
         for kept in batches:
             entry, number = kept.index, number + 1 if kept.index == entry else 1
-            if kept.time >= self._until:
+            if kept.time >= self._until and entry > self._last:
                 self._note(entry - 1, RangeVerdict.CONFIRMED)
                 return False
             executed = _executed(exchange, kept)

@@ -76,6 +76,14 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
     return pack_batch(b"".join(records) + last, KIND_RULES)
 
 
+def check_daily_times(engine: MatchingEngine, instrument: Instrument, rules: pb.InstrumentRules) -> None:
+    """Raise InvalidArgumentError for a daily time of an instrument that follows a calendar."""
+    for rule, field in _RULES.fields.items() if engine.rule(instrument.number, Rule.CALENDAR) else ():
+        if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT and getattr(rules, field):
+            remedy = f"change that, or run `matchengine calendar release {instrument.symbol}`"
+            raise InvalidArgumentError(f"{field}: {instrument.symbol} follows a calendar; {remedy}")
+
+
 def _steps(instrument: Instrument, text: str) -> list[tuple[int, int, int]]:
     """The settings that replace all steps of an instrument's prices."""
     # The exchange judges each setting by itself.  It would drop the old table, and keep a part of an invalid one.

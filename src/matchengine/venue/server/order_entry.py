@@ -55,7 +55,13 @@ from matchengine.venue.server.batches import OrderRate, check_gateway_orders, ch
 from matchengine.venue.server.fills import Fills
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
-from matchengine.venue.server.instrument_rules import check_fees, instrument_answer, pack_instrument, pack_rules
+from matchengine.venue.server.instrument_rules import (
+    check_daily_times,
+    check_fees,
+    instrument_answer,
+    pack_instrument,
+    pack_rules,
+)
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
@@ -330,6 +336,7 @@ class OrderEntryService(OrderEntryServicer):
             await require_level(self._node, "rebates", machine=BALANCES)
         instrument = find_instrument(engine_of(self._node), request.symbol)
         check_fees(engine_of(self._node).instrument_assets(instrument.number), request.rules)
+        check_daily_times(engine_of(self._node), instrument, request.rules)
         packed = pack_rules(instrument, request.rules, cancels_orders=request.cancel_orders)
         status, reason = await self._set(request, packed)
         return pb.SetRulesResponse(sequence=request.sequence, status=status, reason=reason)

@@ -57,9 +57,9 @@ class TradingTimeService(TradingTimeServicer):
         """One calendar with its instants, or all."""
         response = pb.CalendarsResponse(index=await self._node.read_index())
         engine = engine_of(self._node)
-        if request.name and request.name not in engine.calendars.schedules:
+        if request.name and request.name not in engine.calendars.timetables:
             raise NotFoundError(f"name: there is no calendar {request.name[: MAX_NAME_BYTES + 1]!r}")
-        for name in [request.name] if request.name else sorted(engine.calendars.schedules):
+        for name in [request.name] if request.name else sorted(engine.calendars.timetables):
             response.calendars.append(_wire_calendar(engine, name, None if request.name else 1))
         return response
 
@@ -141,17 +141,17 @@ def _check_name(name: str) -> None:
 
 
 def _wire_calendar(engine: MatchingEngine, name: str, most_instants: int | None) -> pb.Calendar:
-    schedule, instruments = engine.calendars.schedules[name], engine.instruments
+    timetable, instruments = engine.calendars.timetables[name], engine.instruments
     calendar = pb.Calendar(
         name=name,
         symbols=[instruments[number - 1].symbol for number in engine.calendars.instruments(name)],
-        phase=EVENT_NAMES[schedule.phase],
-        instants=[pb.CalendarInstant(time=at, event=EVENT_NAMES[it]) for at, it in schedule.instants[:most_instants]],
-        until=schedule.until,
+        phase=EVENT_NAMES[timetable.phase],
+        instants=[pb.CalendarInstant(time=at, event=EVENT_NAMES[it]) for at, it in timetable.instants[:most_instants]],
+        until=timetable.until,
     )
     # A raw command can store any text.  Such a calendar is shown without a definition.
     with contextlib.suppress(ValueError, TypeError):
-        calendar.definition.CopyFrom(pb.CalendarDefinition(**stored_fields(schedule.definition)))
+        calendar.definition.CopyFrom(pb.CalendarDefinition(**stored_fields(timetable.definition)))
     return calendar
 
 
