@@ -224,7 +224,8 @@ def test_the_state_at_a_time_is_found_behind_stamps_that_were_ahead(tmp_path, ch
             journal.add_checkpoint(index, stamp, exchange.snapshot())
     journal.seal()
     journal.write()
-    assert audited(tmp_path, "--until", at(6))[:2] == (0, [(1, 5, "confirmed"), (6, 7, "not asked for")])
+    found = audited(tmp_path, "--until", at(6), "--backup", tmp_path / "x")
+    assert found[:2] == (0, [(1, 5, "confirmed"), (6, 7, "not asked for")])
 
 
 def test_a_newer_level_is_no_difference(tmp_path):
