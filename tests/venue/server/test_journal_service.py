@@ -11,6 +11,7 @@ import msgspec
 import pytest
 from feed_market import Market, cancel, order, take
 
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, unpack_full_reports
 from matchengine.exchange.grants import pack_grants
 from matchengine.exchange.layout import BOOK_UPDATE
@@ -25,9 +26,12 @@ from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.block_files import JournalDirectory
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import drop_copy, journal_pages, subscribers
+from matchengine.venue.server.fills import Fills
 from matchengine.venue.server.instrument_rules import pack_instrument
+from matchengine.venue.server.translation import add_answer
 from matchengine.venue.server.work_share import WorkShare
 
 SECOND = 10**9
@@ -268,6 +272,25 @@ def on_disk(path):
     exchange = RecordedExchange(retention=Retention())
     exchange.keeper.open(path, "node1", str)
     return exchange
+
+
+async def test_a_late_repetition_of_an_order_gets_its_liquidity_from_the_disk(make_node, tmp_path):
+    before = on_disk(tmp_path)
+    before.keeper.resume(0)()
+    exchange = Market([make_node(before)])
+    trade(exchange, 1, 100)
+    (batch,) = before.journal.view.tables[-1].batches(exchange.index - 1)
+    records = b"".join(each[:REPORT_BYTES] for each in loops.split(b"".join(batch.reports)))
+    before.keeper.seal(exchange.index, exchange.index)()
+    after = on_disk(tmp_path)
+    after.restore(before.snapshot())
+    after.keeper.resume(exchange.index)()
+    response = exchange_pb2.SubmitResponse()
+    add_answer(response, records, after.engine)
+    # Its place also counts commands of the entry that were not executed.
+    await Fills(after, exchange.index, 3).complete(response.reports, records)
+    found = [each.liquidity for each in response.reports if each.exec_type == "F"]
+    assert found == [exchange_pb2.LIQUIDITY_TAKER, exchange_pb2.LIQUIDITY_MAKER]
 
 
 async def test_every_feed_resumes_from_the_disk_after_a_restart(make_node, serving, tmp_path, monkeypatch):

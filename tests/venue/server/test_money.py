@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import aclosing, asynccontextmanager
 
+import grpc
 import pytest
 
 from matchengine import BUY, SELL, FundingError, Levels, RefusedError, SessionRefusedError, fundings
@@ -15,6 +16,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader, OrderWire
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.server import balances, funding
+from matchengine.venue.server.market_data import MarketDataService
 from matchengine.venue.server.node_exchange import add_exchange_metrics
 
 BUYER, SELLER, FEES, COVER = 1, 2, 9, 8
@@ -283,6 +285,17 @@ async def test_assets_are_added_and_named_for_good(venue):
             (client.set_assets("FINE", "USD", "USD"), "quote: USD is the base as well"),
         ):
             with pytest.raises(RefusedError, match=text):
+                await call
+
+
+async def test_a_node_without_money_is_called_too_old(venue, monkeypatch):
+    async def unknown(_service, _request, context):
+        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
+
+    monkeypatch.setattr(MarketDataService, "Assets", unknown)
+    async with venue() as (_, client, _seller, reader):
+        for call in (reader.assets(), client.set_rules("ACME", maker_fee=-1, taker_fee=1)):
+            with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
                 await call
 
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from matchengine.errors import NoLeaderError
+from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import pause, read_any
@@ -58,7 +58,14 @@ class ReadsInTurn:
 
     async def read(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any] = MarketDataStub) -> T:
         """The answer of the first node that gives one."""
-        return await self._ask(self._next_nodes(), call, stub)
+        try:
+            return await self._ask(self._next_nodes(), call, stub)
+        except RefusedError as error:
+            cause = error.__cause__
+            if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
+                text = "the node's version is too old for this query, or it is no exchange; upgrade the nodes"
+                raise RefusedError(text) from cause
+            raise
 
     async def read_remembered(
         self,
