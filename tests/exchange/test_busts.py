@@ -8,7 +8,7 @@ from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, transfer
 from msgspec.structs import replace
 
 from matchengine.exchange import busts
-from matchengine.exchange.money_codec import AssetNaming, Outcome, pack_bust
+from matchengine.exchange.money_codec import AssetNaming, MoneyOutcome, pack_bust
 from matchengine.exchange.queries import Position
 from matchengine.exchange.types import ExecType, Listing, OrdStatus, Reason, Rule
 
@@ -30,7 +30,7 @@ def test_a_bust_restores_balances_and_positions(venue, maker_fee, is_fee_receive
     venue.rules((Rule.MAKER_FEE, maker_fee), (Rule.POSITIONS, 1))
     before = trade(venue)
     sequence = venue.engine.book_sequence(1)
-    assert venue.bust(1) == Outcome(Reason.NONE, 1)
+    assert venue.bust(1) == MoneyOutcome(Reason.NONE, 1)
     assert venue.engine.all_balances() == before
     assert venue.engine.position(BUYER, 1) == venue.engine.position(SELLER, 1) == NO_POSITION
     assert (venue.engine.last_price(1), venue.engine.book_sequence(1)) == (9_90, sequence)
@@ -54,7 +54,7 @@ def test_a_trade_is_busted_once(venue, monkeypatch):
     venue.bust(1)
     venue.send(new(1, SELL, 40, 9_90, account=SELLER), new(1, BUY, 40, 10_00))
     venue.restart()
-    assert venue.bust(1) == Outcome(Reason.ALREADY_BUSTED, 1)
+    assert venue.bust(1) == MoneyOutcome(Reason.ALREADY_BUSTED, 1)
     assert (venue.engine.is_busted(1), venue.engine.is_busted(2)) == (True, False)
     monkeypatch.setattr(busts, "MAX_BUSTS", 1)
     assert venue.bust(2).reason == Reason.TOO_MANY_BUSTS
@@ -64,8 +64,10 @@ def test_a_bust_takes_nothing_that_an_order_holds(venue):
     trade(venue)
     venue.send(new(2, SELL, 1, 20_00))
     before = venue.engine.state_hash()
-    assert venue.bust(1) == venue.bust(1, cover=BUYER) == Outcome(Reason.INSUFFICIENT_FUNDS, 1, BUYER, ACME, 40, 39)
-    assert venue.bust(1, cover=OTHER) == Outcome(Reason.INSUFFICIENT_FUNDS, 1, OTHER, ACME, 1, 0)
+    assert (
+        venue.bust(1) == venue.bust(1, cover=BUYER) == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 1, BUYER, ACME, 40, 39)
+    )
+    assert venue.bust(1, cover=OTHER) == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 1, OTHER, ACME, 1, 0)
     assert venue.engine.state_hash() == before
     venue.send(cancel(2))
     assert not venue.bust(1).reason
@@ -75,7 +77,7 @@ def test_one_cover_pays_for_a_party_and_for_the_fee_account(venue):
     trade(venue)
     venue.fund(transfer(SELLER, 7, USD, 100), transfer(FEES, 7, USD, 28))
     venue.give(0, USD, 127)
-    assert venue.bust(1, cover=0) == Outcome(Reason.INSUFFICIENT_FUNDS, 1, 0, USD, 20, 19)
+    assert venue.bust(1, cover=0) == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 1, 0, USD, 20, 19)
     venue.give(0, USD, 1)
     assert not venue.bust(1, cover=0).reason
     assert venue.has(0) == venue.has(SELLER) == venue.has(FEES) == (0, 0)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from matchengine.exchange import funding
 from matchengine.exchange.full_reports import pack_amount
-from matchengine.exchange.money_codec import MAX_REQUESTS, Outcome, pack_funding
+from matchengine.exchange.money_codec import MAX_REQUESTS, MoneyOutcome, pack_funding
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import Balance
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MovementKind, Reason
@@ -46,7 +46,7 @@ def test_every_change_is_a_movement_in_the_sequence_of_its_account(venue):
 
 def test_a_request_that_comes_again_gets_its_first_outcome(venue):
     (first,) = venue.fund(deposit(1, USD, 100, number=1))
-    assert first == Outcome(Reason.NONE, 1, 1, USD, 100)
+    assert first == MoneyOutcome(Reason.NONE, 1, 1, USD, 100)
     venue.restart()
     assert venue.fund(deposit(1, USD, 100, number=1)) == [replace(first, is_repeat=True)]
     assert venue.reasons(deposit(1, USD, 101, number=1), deposit(2, USD, 100, number=1)) == [Reason.NUMBER_REUSED] * 2
@@ -54,7 +54,7 @@ def test_a_request_that_comes_again_gets_its_first_outcome(venue):
 
 
 def test_each_source_counts_for_itself_without_gaps(venue):
-    assert venue.fund(deposit(1, USD, 1, number=2)) == [Outcome(Reason.NUMBER_SKIPPED, 1)]
+    assert venue.fund(deposit(1, USD, 1, number=2)) == [MoneyOutcome(Reason.NUMBER_SKIPPED, 1)]
     assert venue.engine.funding_sources() == {}
     outcomes = venue.fund(deposit(1, USD, 1), deposit(1, USD, 1, number=2), deposit(1, USD, 1, source="chain"))
     assert [(each.reason, each.number) for each in outcomes] == [(0, 1), (0, 2), (0, 1)]
@@ -63,7 +63,7 @@ def test_each_source_counts_for_itself_without_gaps(venue):
 
 def test_what_was_refused_stays_refused(venue):
     _, refused = venue.fund(deposit(1, USD, 10), transfer(1, 2, USD, 25, number=2))
-    assert refused == Outcome(Reason.INSUFFICIENT_FUNDS, 2, 1, USD, 25, 10)
+    assert refused == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 2, 1, USD, 25, 10)
     assert venue.fund(deposit(1, USD, 90), transfer(1, 2, USD, 25, number=2))[1] == replace(refused, is_repeat=True)
     assert venue.has(2) == (0, 0)
 
@@ -82,8 +82,8 @@ def test_a_withdrawal_ends_once_and_in_one_way(venue, end, other, left):
     venue.fund(deposit(1, USD, 100), reserve(1, USD, 40))
     venue.restart()
     assert (venue.has(1), venue.engine.open_withdrawals()) == ((60, 40), [reserve(1, USD, 40, number=2)])
-    ended = Outcome(Reason.NONE, 2, 1, USD, 40)
-    again, refused = replace(ended, is_repeat=True), Outcome(Reason.WITHDRAWAL_ENDED, 2)
+    ended = MoneyOutcome(Reason.NONE, 2, 1, USD, 40)
+    again, refused = replace(ended, is_repeat=True), MoneyOutcome(Reason.WITHDRAWAL_ENDED, 2)
     assert venue.fund(end(2), end(2), other(2)) == [ended, again, refused]
     assert venue.fund(reserve(1, USD, 40, number=2)) == [again]
     assert (venue.has(1), venue.engine.open_withdrawals()) == ((left, 0), [])

@@ -10,7 +10,7 @@ from exchange_tools import BUY, IOC, SELL, cancel, instrument_batch, market, new
 from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, Venue, deposit, post, reserve, transfer, void
 
 from matchengine.exchange.codec import Attributes, shortfall
-from matchengine.exchange.money_codec import AssetNaming, Outcome, pack_asset
+from matchengine.exchange.money_codec import AssetNaming, MoneyOutcome, pack_asset
 from matchengine.exchange.types import (
     MAX_AMOUNT_UNITS,
     AttributeFlag,
@@ -139,7 +139,7 @@ def test_a_buy_in_an_auction_holds_its_hidden_part_too_and_is_a_maker(venue, dis
 def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
     venue = partly_filled
     venue.fund(transfer(SELLER, OTHER, USD, 95_92))
-    assert venue.bust(1) == Outcome(Reason.INSUFFICIENT_FUNDS, 1, SELLER, USD, 395_92, 300_00)
+    assert venue.bust(1) == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 1, SELLER, USD, 395_92, 300_00)
     assert not venue.bust(1, cover=OTHER).reason
     assert [venue.has(each) for each in (SELLER, OTHER, FEES)] == [(0, 0)] * 3
     assert [venue.has(BUYER), venue.has(BUYER, ACME)] == [(1003_20 + 396_20, 600_60), (0, 0)]

@@ -12,7 +12,7 @@ from matchengine.exchange.books import Books
 from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_amount
 from matchengine.exchange.instruments import Instrument, InstrumentTable
 from matchengine.exchange.layout import MAX_DECIMALS
-from matchengine.exchange.money_codec import ASSET, AssetNaming, Outcome, pack_name, unpack_asset
+from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, pack_name, unpack_asset
 from matchengine.exchange.queries import Asset, InstrumentAssets
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
@@ -43,18 +43,18 @@ class AssetTable:
         """The asset with this symbol, or None."""
         return self._by_symbol.get(symbol)
 
-    def define(self, symbol: str, decimals: int) -> Outcome:
+    def define(self, symbol: str, decimals: int) -> MoneyOutcome:
         """Add an asset."""
         if decimals > MAX_DECIMALS:
-            return Outcome(Reason.INVALID_ASSET)
+            return MoneyOutcome(Reason.INVALID_ASSET)
         if symbol in self._by_symbol:
-            return Outcome(Reason.DUPLICATE_ASSET)
+            return MoneyOutcome(Reason.DUPLICATE_ASSET)
         if len(self._all) == MAX_ASSETS:
-            return Outcome(Reason.TOO_MANY_ASSETS)
+            return MoneyOutcome(Reason.TOO_MANY_ASSETS)
         asset = self._by_symbol[symbol] = Asset(len(self._all) + 1, symbol, decimals)
         self._all.append(asset)
         self.totals[asset.number] = 0
-        return Outcome(Reason.NONE, asset.number)
+        return MoneyOutcome(Reason.NONE, asset.number)
 
     # --- instruments -------------------------------------------------------------------------
 

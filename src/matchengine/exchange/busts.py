@@ -23,7 +23,7 @@ from matchengine.exchange.books import Books
 from matchengine.exchange.client_ids import MAX_TEXT_ID
 from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart, unpack_full_report
 from matchengine.exchange.instruments import InstrumentTable, ratios
-from matchengine.exchange.money_codec import Outcome
+from matchengine.exchange.money_codec import MoneyOutcome
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, ExecType, MovementKind, OrdStatus, Reason, Side, Unit
@@ -47,27 +47,27 @@ class Busts:
 
     def execute(
         self, fills: Sequence[FullReport], cover: int | None, instruments: InstrumentTable, bookings: Bookings
-    ) -> Outcome:
+    ) -> MoneyOutcome:
         """Bust the trade with these reports; the account ``cover`` pays what others cannot."""
         books = bookings.books
         if not _is_trade(fills, instruments, books):
-            return Outcome(Reason.INVALID_TRADE)
+            return MoneyOutcome(Reason.INVALID_TRADE)
         trade_id = fills[0].trade_id
         if trade_id in self:
-            return Outcome(Reason.ALREADY_BUSTED, trade_id)
+            return MoneyOutcome(Reason.ALREADY_BUSTED, trade_id)
         if len(self._ids) == MAX_BUSTS:
-            return Outcome(Reason.TOO_MANY_BUSTS, trade_id)
+            return MoneyOutcome(Reason.TOO_MANY_BUSTS, trade_id)
         corrections = {fill.side: _correction(fill, instruments, books) for fill in fills if fill.fee is not None}
         if None in corrections.values():
-            return Outcome(Reason.UNITS_DO_NOT_FIT, trade_id)
+            return MoneyOutcome(Reason.UNITS_DO_NOT_FIT, trade_id)
         plan = _covered(_opposites(fills, books), cover, books)
-        if isinstance(plan, Outcome):
+        if isinstance(plan, MoneyOutcome):
             return plan
         insort(self._ids, trade_id)
         for report in plan:
             correction = corrections.get(report.side)
             bookings.book(report if correction is None else _unbook(report, correction, books))
-        return Outcome(Reason.NONE, trade_id)
+        return MoneyOutcome(Reason.NONE, trade_id)
 
     def pack(self) -> bytes:
         """The ids, as snapshots have them."""
@@ -168,7 +168,7 @@ def _movement(trade: FullReport, account: int, asset: int, movement: MovementPar
     return movement_report(account, asset, movement, instrument=trade.instrument, trade_id=trade.trade_id)
 
 
-def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> list[FullReport] | Outcome:
+def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> list[FullReport] | MoneyOutcome:
     """The reports, each behind the payments of ``cover`` that it needs; or the refusal if an account is short."""
     plan: list[FullReport] = []
     # Both by account and asset.
@@ -189,7 +189,7 @@ def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> 
             if (missing := -change - free(account, asset)) > 0:
                 payer, needed = (account, -change) if cover is None or cover == account else (cover, missing)
                 if (available := free(payer, asset)) < needed:
-                    return Outcome(Reason.INSUFFICIENT_FUNDS, report.trade_id, payer, asset, needed, available)
+                    return MoneyOutcome(Reason.INSUFFICIENT_FUNDS, report.trade_id, payer, asset, needed, available)
                 pay(payer, account, asset, missing)
                 covered[account, asset] += missing
             planned[account, asset] += change

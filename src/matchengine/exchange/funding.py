@@ -22,7 +22,7 @@ from matchengine.exchange.money_codec import (
     OUTCOME,
     REQUEST,
     FundingRequest,
-    Outcome,
+    MoneyOutcome,
     pack_name,
     unpack_name,
     unpack_outcome,
@@ -67,17 +67,17 @@ class Funding:
         """The reservations that are neither posted nor voided, the oldest first."""
         return list(map(unpack_request, self._withdrawals.values()))
 
-    def execute(self, request: FundingRequest, position: int, bookings: Bookings) -> Outcome:
+    def execute(self, request: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
         """Execute the request at a position of its batch, unless that was done before."""
         if request.kind in _ENDINGS:
             return self._end(FundingRequest(request.kind, request.source, request.number), position, bookings)
         expected = self.next_numbers.get(request.source, 1)
         if 0 < request.number < expected:
-            return self._repeated(request, Reason.NUMBER_REUSED) or Outcome(Reason.DONE_BEFORE, request.number)
+            return self._repeated(request, Reason.NUMBER_REUSED) or MoneyOutcome(Reason.DONE_BEFORE, request.number)
         if request.number > expected:
-            return Outcome(Reason.NUMBER_SKIPPED, expected)
+            return MoneyOutcome(Reason.NUMBER_SKIPPED, expected)
         if expected == 1 and len(self.next_numbers) == MAX_SOURCES:
-            return Outcome(Reason.TOO_MANY_SOURCES)
+            return MoneyOutcome(Reason.TOO_MANY_SOURCES)
         request = replace(request, number=expected)
         self.next_numbers[request.source] = expected + 1
         reason = self._check(request, bookings.books)
@@ -85,7 +85,7 @@ class Funding:
             self._move(request, position, bookings)
         is_short = reason == Reason.INSUFFICIENT_FUNDS
         available = bookings.books.balance(request.account, request.asset).free if is_short else 0
-        outcome = Outcome(reason, expected, request.account, request.asset, request.amount, available)
+        outcome = MoneyOutcome(reason, expected, request.account, request.asset, request.amount, available)
         return self._remember(request, outcome)
 
     def _check(self, request: FundingRequest, books: Books) -> Reason:
@@ -109,19 +109,19 @@ class Funding:
         is_short = books.balance(request.account, request.asset).free < request.amount
         return Reason.INSUFFICIENT_FUNDS if is_short else Reason.NONE
 
-    def _end(self, ending: FundingRequest, position: int, bookings: Bookings) -> Outcome:
+    def _end(self, ending: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
         source, number = ending.source, ending.number
         if record := self._withdrawals.pop((source, number), None):
             reserved = unpack_request(record)
             self._move(replace(reserved, kind=ending.kind), position, bookings)
             return self._remember(
-                ending, Outcome(Reason.NONE, number, reserved.account, reserved.asset, reserved.amount)
+                ending, MoneyOutcome(Reason.NONE, number, reserved.account, reserved.asset, reserved.amount)
             )
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
             return repeated
         # An ending is remembered for longer than its reservation, so a number that is remembered has reserved nothing.
         is_forgotten = 0 < number < self.next_numbers.get(source, 1) and (source, number, False) not in self._remembered
-        return Outcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
+        return MoneyOutcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
 
     def _move(self, request: FundingRequest, position: int, bookings: Bookings) -> None:
         def book(account: int, amount: int, other_account: int = 0) -> None:
@@ -145,19 +145,19 @@ class Funding:
             case MovementKind.WITHDRAWAL_VOIDED:
                 book(account, amount)
 
-    def _remember(self, request: FundingRequest, outcome: Outcome) -> Outcome:
+    def _remember(self, request: FundingRequest, outcome: MoneyOutcome) -> MoneyOutcome:
         self._remembered[_key(request)] = request.pack() + outcome.pack()
         if len(self._remembered) > REMEMBERED_OUTCOMES:
             self._remembered.popitem(last=False)
         return outcome
 
-    def _repeated(self, request: FundingRequest, if_other: Reason) -> Outcome | None:
+    def _repeated(self, request: FundingRequest, if_other: Reason) -> MoneyOutcome | None:
         """The first outcome, or the reason ``if_other`` if it was that of another request; None if none is known."""
         record = self._remembered.get(_key(request))
         if record is None:
             return None
         if not record.startswith(request.pack()):
-            return Outcome(if_other, request.number)
+            return MoneyOutcome(if_other, request.number)
         return replace(unpack_outcome(record[REQUEST.size :]), is_repeat=True)
 
     # --- snapshots ---------------------------------------------------------------------------

@@ -189,7 +189,7 @@ def unpack_bust(body: bytes) -> tuple[list[FullReport], int | None]:
 # --- answers -------------------------------------------------------------------------------
 
 
-class Outcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """What has become of a request; ``reason`` is 0, or the :class:`~.types.Reason` of a refusal.
 
     ``number`` is that of the asset, the instrument, the request or the trade; with NUMBER_SKIPPED, the one that the
@@ -212,13 +212,15 @@ class Outcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
         return OUTCOME.pack(self.reason, self.is_repeat, self.account, self.asset, self.number, *amounts)
 
 
-def unpack_outcome(record: bytes) -> Outcome:
+def unpack_outcome(record: bytes) -> MoneyOutcome:
     """The outcome with this record."""
     reason, is_repeat, account, asset, number, amount, available = _unpack(OUTCOME, record)
-    return Outcome(reason, number, account, asset, unpack_amount(amount), unpack_amount(available), bool(is_repeat))
+    return MoneyOutcome(
+        reason, number, account, asset, unpack_amount(amount), unpack_amount(available), bool(is_repeat)
+    )
 
 
-def unpack_outcomes(answer: bytes) -> list[Outcome]:
+def unpack_outcomes(answer: bytes) -> list[MoneyOutcome]:
     """Those of a whole answer, one for each request; ValueError if the batch was refused as malformed."""
     if (kind := answer_header(answer).kind) not in MONEY_KINDS:
         raise ValueError(f"answer: kind {kind} has no outcomes; the batch is malformed, or needs a higher level")

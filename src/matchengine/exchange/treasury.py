@@ -17,7 +17,7 @@ from matchengine.exchange.busts import Busts
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.instruments import InstrumentTable
 from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
-from matchengine.exchange.money_codec import Outcome, unpack_asset, unpack_bust, unpack_funding, unpack_naming
+from matchengine.exchange.money_codec import MoneyOutcome, unpack_asset, unpack_bust, unpack_funding, unpack_naming
 
 _UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
     KIND_ASSET: unpack_asset,
@@ -40,7 +40,7 @@ class Treasury:
 
     def execute(
         self, kind: int, count: int, body: bytes, instruments: InstrumentTable, bookings: Bookings
-    ) -> Generator[None, None, list[Outcome] | None]:
+    ) -> Generator[None, None, list[MoneyOutcome] | None]:
         """Execute what follows the header of a batch, in pieces; None, and no change, if it is malformed."""
         try:
             requests = _UNPACK[kind](body)
@@ -51,7 +51,7 @@ class Treasury:
         if kind == KIND_ASSET:
             return [self.assets.define(*requests)]
         if kind == KIND_INSTRUMENT_ASSETS:
-            return [Outcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
+            return [MoneyOutcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
         if kind == KIND_BUST:
             fills, cover = requests
             return [self.busts.execute(fills, cover, instruments, bookings)]

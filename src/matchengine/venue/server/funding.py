@@ -15,7 +15,7 @@ from matchengine.exchange.codec import answer_header, batch_header
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
 from matchengine.exchange.full_reports import unpack_full_report
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_DECIMALS
-from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, Outcome
+from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, MoneyOutcome
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKind, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.v1 import exchange_pb2 as pb
@@ -69,7 +69,7 @@ _RULES: Final = {
 }
 
 
-def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[Outcome]:
+def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[MoneyOutcome]:
     """Those in the answer to ``batch``; InvalidArgumentError if it is that to something else."""
     asked = batch_header(batch)
     found = money_codec.unpack_outcomes(answer) if answer_header(answer).kind == asked.kind else []
@@ -78,7 +78,7 @@ def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[Outcome]:
     return found
 
 
-def _explain(engine: MatchingEngine, outcome: Outcome, **words: object) -> tuple[str, str]:
+def _explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> tuple[str, str]:
     """The fields ``reason`` and ``text`` of a response."""
     if not outcome.reason:
         return _DONE
@@ -115,7 +115,7 @@ def pack_asset(request: pb.AddAssetRequest) -> bytes:
     return money_codec.pack_asset(request.symbol, request.decimals)
 
 
-def explain_asset(engine: MatchingEngine, request: pb.AddAssetRequest, outcome: Outcome) -> tuple[str, str]:
+def explain_asset(engine: MatchingEngine, request: pb.AddAssetRequest, outcome: MoneyOutcome) -> tuple[str, str]:
     """Why an asset was not added; nothing if it is there as it was asked for."""
     decimals = getattr(engine.find_asset(request.symbol), "decimals", None)
     return (
@@ -138,7 +138,7 @@ def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.Instr
 
 
 def explain_naming(
-    engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets, outcome: Outcome
+    engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets, outcome: MoneyOutcome
 ) -> tuple[str, str]:
     """Why an instrument has not got its assets."""
     sizes = {"lot": format_quantity(instrument, 1), "step": format_amount(instrument, 1)}
@@ -196,7 +196,7 @@ def _parse_amount(asset: Asset, text: str) -> int:
     raise InvalidArgumentError(f"amount: {text[:MAX_TEXT]!r} {rules.get(reason, 'is not above 0')}")
 
 
-def wire_outcome(engine: MatchingEngine, request: FundingRequest, outcome: Outcome) -> pb.FundingOutcome:
+def wire_outcome(engine: MatchingEngine, request: FundingRequest, outcome: MoneyOutcome) -> pb.FundingOutcome:
     """What has become of a funding."""
     wire = pb.FundingOutcome(source=request.source, number=request.number or outcome.number, repeated=outcome.is_repeat)
     if outcome.reason:
@@ -233,7 +233,7 @@ async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
     return money_codec.pack_bust([unpack_full_report(row) for row in rows], cover)
 
 
-def explain_bust(engine: MatchingEngine, request: pb.BustRequest, outcome: Outcome) -> tuple[str, str]:
+def explain_bust(engine: MatchingEngine, request: pb.BustRequest, outcome: MoneyOutcome) -> tuple[str, str]:
     """Why a trade was not busted."""
     if outcome.reason == Reason.UNITS_DO_NOT_FIT:
         return Reason.UNITS_DO_NOT_FIT.name, f"trade {request.trade_id} is no whole number of today's ticks and lots"

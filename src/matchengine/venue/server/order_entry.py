@@ -426,7 +426,7 @@ class OrderEntryService(OrderEntryServicer):
 
     async def _move(
         self, request: NumberedRequest, packed: bytes
-    ) -> tuple[machine_pb2.SessionStatus, list[money_codec.Outcome]]:
+    ) -> tuple[machine_pb2.SessionStatus, list[money_codec.MoneyOutcome]]:
         """Propose a batch about money; it has no outcomes unless the session's status is OK."""
         reply = decode_answer((await (await self._requests.propose(request, packed))).result)
         is_done = reply.status is SESSION_OK
