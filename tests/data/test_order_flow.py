@@ -119,7 +119,10 @@ def test_a_missing_table_is_an_error_of_the_system(tmp_path):
         (CSV.replace(",", ":"), "with commas, semicolons or tabs between them"),
         ("cancel,9,,,,\n" + CSV, "line 1: there is no column action"),
         (with_column("Price", 11), "line 1: the header has the column Price twice"),
-        (with_column("stop_price", 120), "line 2: the column stop_price is not supported, and its value '120'"),
+        (with_column("peg_offset", 120), "line 2: the column peg_offset is not supported, and its value '120'"),
+        (with_column("amount", 120), "line 2: a new order needs a side, buy or sell, and a quantity or else an amount"),
+        (with_column("take_profit", 120), "line 2: take_profit '120' is not one of true, false"),
+        (with_column("trail", "2%"), "line 5: a replace cannot change trail"),
         (with_column("Trigger", 120), "line 2: the column Trigger is not supported"),
         (with_column("", 120), "line 2: the column number 7 is not supported"),
         (with_column("note", '"open'), "line 3: ',' expected after"),
@@ -204,6 +207,28 @@ def test_a_table_of_a_program_is_checked_before_anything_is_sent(write, name, va
     with pytest.raises(ValueError, match=complaint):
         data.send_orders(client, pa.table({**columns, "time": range(6), name: [value] * 6}), "ACME")
     assert not client
+
+
+def test_attributes_are_sent_and_survive_a_round_trip(write, tmp_path):
+    flow = data.order_flow(
+        write("""action,cl_ord_id,side,price,quantity,time_in_force,stop_price,take_profit,trail,activation_price,amount
+new,1,sell,,5,,11,TRUE,,,
+new,2,sell,9,5,day,,false,1.5%,12,
+new,3,buy,,,,,,,,99.5
+new,4,buy,,5,opening,,,,,
+replace,1,,,,,12,,,,
+""")
+    )
+    *news, replace = sent(flow)
+    profit, trailing, spending, opening = (each.new_order for each in news)
+    assert (profit.ord_type, profit.time_in_force) == (pb.ORD_TYPE_STOP, pb.TIME_IN_FORCE_GTC)
+    assert (profit.stop_price, profit.take_profit, trailing.take_profit) == ("11", True, False)
+    assert (trailing.ord_type, trailing.trail, trailing.activation_price) == (pb.ORD_TYPE_STOP_LIMIT, "1.5%", "12")
+    assert (spending.quantity, spending.amount, spending.time_in_force) == ("", "99.5", pb.TIME_IN_FORCE_IOC)
+    assert (opening.ord_type, opening.time_in_force) == (pb.ORD_TYPE_MARKET, pb.TIME_IN_FORCE_AT_THE_OPENING)
+    assert replace.replace.stop_price == "12"
+    csv.write_csv(flow, tmp_path / "again.csv")
+    assert data.order_flow(tmp_path / "again.csv").equals(flow)
 
 
 def test_rows_become_commands(write):

@@ -16,10 +16,9 @@ from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.tools.replay.files import read_recording
 from matchengine.tools.replay.flash import is_flash, load_flash
 from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.order_file import COLUMNS, contradiction, read_orders
+from matchengine.tools.replay.order_file import ATTRIBUTES, COLUMNS, DECIMALS, command_of, contradiction, read_orders
 from matchengine.tools.replay.table_reader import leave_out
 from matchengine.util.user_files import expand_home
-from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.columns import ANSWER_COLUMNS
 
 if TYPE_CHECKING:
@@ -34,8 +33,6 @@ _ACTIONS: Final = {
     CommandType.REDUCE: "reduce",
     CommandType.REPLACE: "replace",
 }
-_SIDES: Final = {"buy": pb.SIDE_BUY, "sell": pb.SIDE_SELL}
-_TIMES_IN_FORCE: Final = {"gtc": pb.TIME_IN_FORCE_GTC, "ioc": pb.TIME_IN_FORCE_IOC}
 
 
 def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
@@ -45,9 +42,10 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
     format of ``matchengine replay --format flash``.  The ids of recorded orders are one higher than there, because 0 is
     not an id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
 
-    ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol`` and
-    ``account`` are kept.  Unless it is in ``ignore``, a column such as ``stop_price`` is refused, and one that is not
-    known is left out with a warning.  Raises InputError, a ValueError, for a malformed file.
+    ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol``,
+    ``account``, ``stop_price``, ``take_profit``, ``trail``, ``activation_price`` and ``amount`` are kept.  Unless it is
+    in ``ignore``, a column such as ``post_only`` is refused, and one that is not known is left out with a warning.
+    Raises InputError, a ValueError, for a malformed file.
     """
     place = Path(expand_home(path))
     ignore = [ignore] if isinstance(ignore, str) else ignore
@@ -70,7 +68,7 @@ def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, accoun
     _check_rows(orders)
     tables = [column_table(ANSWER_COLUMNS, [])]
     for batch in orders.to_batches(max_chunksize=_BATCH):
-        commands = [_command(row, symbol, account) for row in batch.to_pylist()]
+        commands = [command_of(row, symbol, account) for row in batch.to_pylist()]
         tables.append(column_table(ANSWER_COLUMNS, client.send(commands)))
     return joined(tables)
 
@@ -101,11 +99,11 @@ def _table_of(workload: ReplayWorkload) -> pa.Table:
 
 
 def _array(name: str, values: list[Any]) -> pa.Array:
-    if name in ("price", "quantity"):
+    if name in DECIMALS:
         return decimals(values)
     if name == "cl_ord_id" and not (values and isinstance(values[0], str)):
         return pa.array(values, pa.uint64())
-    return pa.array(values, pa.uint32() if name == "account" else pa.string())
+    return pa.array(values, {"account": pa.uint32(), "take_profit": pa.bool_()}.get(name, pa.string()))
 
 
 def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
@@ -117,33 +115,13 @@ def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
                         f"orders: a row has the {name} {value!r}, but they are sent with {destination[name]!r}; "
                         "filter the table, or drop the column"
                     )
-        elif name not in COLUMNS and column.null_count < len(column):
+        elif name not in (*COLUMNS, *ATTRIBUTES) and column.null_count < len(column):
             leave_out(name, column.drop_null()[0], "orders")
 
 
 def _check_rows(orders: pa.Table) -> None:
-    names = ("action", "side", "price", "quantity", "time_in_force")
+    names = ("action", "side", "price", "quantity", "time_in_force", *ATTRIBUTES)
     # Most rows have the same values as another.
     for row in orders.group_by([name for name in names if name in orders.column_names]).aggregate([]).to_pylist():
-        if problem := contradiction(*map(row.get, names)):
+        if problem := contradiction(row):
             raise ValueError(f"orders: {', '.join(f'{name} {value}' for name, value in row.items())}: {problem}")
-
-
-def _command(row: dict[str, Any], symbol: str, account: int) -> pb.Command:
-    """The command of a row; an order without a price is a market order."""
-    command = pb.Command(account=account, symbol=symbol)
-    action, cl_ord_id = row["action"], row["cl_ord_id"]
-    price, quantity = ("" if row[name] is None else format(row[name], "f") for name in ("price", "quantity"))
-    target: Any = getattr(command, "new_order" if action == "new" else action)
-    field = "text_id" if isinstance(cl_ord_id, str) else "cl_ord_id"
-    setattr(target, field if action == "new" else f"orig_{field}", cl_ord_id)
-    if action == "new":
-        target.symbol, target.side, target.price, target.quantity = symbol, _SIDES[row["side"]], price, quantity
-        target.ord_type = pb.ORD_TYPE_LIMIT if price else pb.ORD_TYPE_MARKET
-        target.time_in_force = _TIMES_IN_FORCE[row.get("time_in_force") or ("gtc" if price else "ioc")]
-    elif action == "replace":
-        target.price, target.quantity = price, quantity
-        target.quantity_is_leaves = target.lose_place = True
-    elif action == "reduce":
-        target.quantity = quantity
-    return command

@@ -46,6 +46,18 @@ def test_fills_have_the_ids_and_units_of_the_file(replay, tmp_path):
     ]
 
 
+def test_stops_and_amounts_are_replayed(replay, tmp_path):
+    orders = """action,cl_ord_id,side,price,quantity,stop_price,take_profit,amount
+new,bid,buy,9,9,,,
+new,ask,sell,11,9,,,
+new,profit,sell,,2,11.5,true,
+replace,profit,,,,11,,
+new,spend,buy,,,,,35
+"""
+    assert replay(orders, "--batch", "3", "--reports", str(tmp_path / "fills.csv"))[0] == 0
+    assert (tmp_path / "fills.csv").read_text().splitlines()[1:] == ["5,spend,ask,11.0,3", "5,profit,bid,9.0,2"]
+
+
 def test_rejections_are_reported(replay):
     code, printed = replay(ORDERS.replace("symbol", "desk"), "--ignore-column", "desk")
     assert code == 0

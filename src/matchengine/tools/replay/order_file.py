@@ -4,33 +4,59 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES
 from matchengine.exchange.decimals import format_units
 from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
 from matchengine.tools.replay.table_reader import TableReader, one_of, optional
-from matchengine.tools.replay.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reduce, reenter
+from matchengine.tools.replay.workload import (
+    ACCOUNT,
+    INSTRUMENT_NUMBER,
+    MAX_UINT64,
+    ReplayWorkload,
+    cancel,
+    new_order,
+    reduce,
+    reenter,
+)
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_commands import pack_commands
 
 COLUMNS: Final = ("action", "cl_ord_id", "side", "price", "quantity", "time_in_force")
 #: Columns that a file may have as well.
 DESTINATION: Final = ("symbol", "account")
+#: And these, which are fields of ``NewOrder`` in the protocol.
+ATTRIBUTES: Final = ("stop_price", "take_profit", "trail", "activation_price", "amount")
+#: Those of all columns that have decimal numbers.
+DECIMALS: Final = ("price", "quantity", "stop_price", "activation_price", "amount")
 #: The values of each column; None for an empty cell.  Prices and quantities are decimal strings.
 OrderColumns: TypeAlias = dict[str, list[Any]]
 
 _ACTIONS: Final = ("cancel", "new", "reduce", "replace")
 _SIDES: Final = {"buy": Side.BUY, "sell": Side.SELL}
-_TIMES_IN_FORCE: Final = ("gtc", "ioc")
+_TIMES_IN_FORCE: Final = {
+    "gtc": pb.TIME_IN_FORCE_GTC,
+    "ioc": pb.TIME_IN_FORCE_IOC,
+    "day": pb.TIME_IN_FORCE_DAY,
+    "opening": pb.TIME_IN_FORCE_AT_THE_OPENING,
+    "close": pb.TIME_IN_FORCE_AT_THE_CLOSE,
+}
+_TRUTH: Final = one_of("true", "false")
 #: What pandas and spreadsheets make of a number.  As a text it would be another id, and digits may be lost.
 _REWRITTEN: Final = re.compile(r"\d+\.0+|\d([.,]\d+)?[eE]\+\d+")
 
 
 def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None = None) -> OrderColumns:
-    """``COLUMNS``, and those of ``DESTINATION`` that the file has; raises InputError.
+    """``COLUMNS``, those of ``DESTINATION`` that the file has, and the ``ATTRIBUTES`` that it uses; raises InputError.
 
     The ids are numbers if all of them can be, and otherwise texts.
     """
@@ -44,17 +70,22 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
         "time_in_force": optional(one_of(*_TIMES_IN_FORCE)),
         "symbol": optional(str),
         "account": optional(table.integer(0, LAST_ACCOUNT)),
+        "stop_price": optional(table.decimal),
+        "take_profit": optional(lambda text: _TRUTH(text) == "true" or None),
+        "trail": optional(lambda text: table.decimal(text.removesuffix("%")) + "%" * text.endswith("%")),
+        "activation_price": optional(table.decimal),
+        "amount": optional(table.decimal),
     }
     names = [name for name in parsers if name in COLUMNS or table.has_column(name)]
     values: list[Any] = []
     for row in table.rows({name: parsers[name] for name in names}, ignore):
-        if problem := contradiction(row[0], row[2], row[3], row[4], row[5]):
+        if problem := contradiction(dict(zip(names, row, strict=True))):
             raise table.error(problem)
         values += row
     columns = {name: values[place :: len(names)] for place, name in enumerate(names)}
     if "".join(columns["cl_ord_id"]).isdigit() and max(numbers := [*map(int, columns["cl_ord_id"])]) <= MAX_UINT64:
         columns["cl_ord_id"] = numbers
-    return columns
+    return {name: column for name, column in columns.items() if name not in ATTRIBUTES or any(column)}
 
 
 def _client_id(text: str) -> str:
@@ -67,22 +98,64 @@ def _client_id(text: str) -> str:
     return text
 
 
-def contradiction(action: str, side: str | None, price: object, quantity: object, time_in_force: str | None) -> str:
-    """Why these values do not make a command, or "".  The exchange judges prices and quantities."""
+def _attributes(row: Mapping[str, Any]) -> list[str]:
+    """The names of those that a row has."""
+    return [name for name in ATTRIBUTES if (value := row.get(name)) is not None and value is not False]
+
+
+def contradiction(row: Mapping[str, Any]) -> str:
+    """Why the cells of a row do not make a command, or "".  The exchange judges prices, quantities and attributes."""
+    action, time_in_force = row.get("action"), row.get("time_in_force")
     if action not in _ACTIONS:
         return f"action {action!r} is not one of {', '.join(_ACTIONS)}"
     if time_in_force and time_in_force not in _TIMES_IN_FORCE:
         return f"time_in_force {time_in_force!r} is not one of {', '.join(_TIMES_IN_FORCE)}"
     if action == "new":
-        if side not in _SIDES or quantity is None:
-            return "a new order needs a side, buy or sell, and a quantity"
-        if price is None and time_in_force == "gtc":
-            return "without a price this is a market order, which cannot be gtc; give a price, or ioc"
-    elif action == "reduce" and quantity is None:
+        if row.get("side") not in _SIDES or (row.get("quantity") is None) == (row.get("amount") is None):
+            return "a new order needs a side, buy or sell, and a quantity or else an amount"
+        if row.get("price") is None and time_in_force == "gtc" and not _is_stop(row):
+            return "without a price this is a market order, which cannot be gtc; give a price, ioc or day"
+    elif action == "reduce" and row.get("quantity") is None:
         return "a reduce needs the quantity to take off"
-    elif action == "replace" and time_in_force == "ioc":
-        return "a replace cannot make an order ioc; cancel it, and send a new one"
+    elif action == "replace" and time_in_force and time_in_force != "gtc":
+        return f"a replace cannot make an order {time_in_force}; cancel it, and send a new one"
+    elif action == "replace" and (fixed := [name for name in _attributes(row) if name != "stop_price"]):
+        return f"a replace cannot change {fixed[0]}; cancel the order, and send a new one"
     return ""
+
+
+def _is_stop(row: Mapping[str, Any]) -> bool:
+    return row.get("stop_price") is not None or row.get("trail") is not None
+
+
+def command_of(row: Mapping[str, Any], symbol: str, account: int) -> pb.Command:
+    """The command of a row without a contradiction; an order without a price is a market order."""
+    command = pb.Command(account=account, symbol=symbol)
+    action, cl_ord_id = row["action"], row["cl_ord_id"]
+    price, quantity, stop_price = (_text(row.get(name)) for name in ("price", "quantity", "stop_price"))
+    target: Any = getattr(command, "new_order" if action == "new" else action)
+    field = "text_id" if isinstance(cl_ord_id, str) else "cl_ord_id"
+    setattr(target, field if action == "new" else f"orig_{field}", cl_ord_id)
+    if action == "new":
+        target.symbol, target.side, target.price, target.quantity = symbol, _SIDES[row["side"]].value, price, quantity
+        if is_stop := _is_stop(row):
+            target.ord_type = pb.ORD_TYPE_STOP_LIMIT if price else pb.ORD_TYPE_STOP
+        else:
+            target.ord_type = pb.ORD_TYPE_LIMIT if price else pb.ORD_TYPE_MARKET
+        target.time_in_force = _TIMES_IN_FORCE[row.get("time_in_force") or ("gtc" if price or is_stop else "ioc")]
+        for name in _attributes(row):
+            setattr(target, name, row[name] if name == "take_profit" else _text(row[name]))
+    elif action == "replace":
+        target.price, target.quantity, target.stop_price = price, quantity, stop_price
+        target.quantity_is_leaves = target.lose_place = True
+    elif action == "reduce":
+        target.quantity = quantity
+    return command
+
+
+def _text(number: object) -> str:
+    """A cell of a file or of a table as a decimal string, or ""."""
+    return number if isinstance(number, str) else "" if number is None else format(number, "f")
 
 
 def load_orders(path: Path, ignore: Collection[str] = ()) -> tuple[ReplayWorkload, list[int | str]]:
@@ -95,14 +168,31 @@ def load_orders(path: Path, ignore: Collection[str] = ()) -> tuple[ReplayWorkloa
         found = [value for value in dict.fromkeys(columns.get(name, ())) if value is not None]
         if len(found) > 1:
             raise InputError(f"{path}: the column {name} has {found[0]!r} and {found[1]!r}, but a replay has only one")
-    price_decimals, ticks = _units(path, "price", columns["price"])
+    distances = (trail for trail in columns.get("trail", ()) if trail and not trail.endswith("%"))
+    prices = chain(*(columns.get(name, ()) for name in ("price", "stop_price", "activation_price")), distances)
+    price_decimals, ticks = _units(path, "price", prices)
     quantity_decimals, lots = _units(path, "quantity", columns["quantity"])
+    instrument = Instrument(INSTRUMENT_NUMBER, "CSV", price_decimals, quantity_decimals, 1, 1)
+    special = {place for name in ATTRIBUTES for place, value in enumerate(columns.get(name, ())) if value}
     places: dict[int | str, int] = {}
-    commands = b"".join(
-        _packed(action, places.setdefault(name, len(places)), side, ticks.get(price), lots.get(quantity), how)
-        for action, name, side, price, quantity, how in zip(*(columns[name] for name in COLUMNS), strict=True)
-    )
-    return ReplayWorkload("CSV", price_decimals, commands, quantity_decimals=quantity_decimals), [*places]
+    commands, attributes = [], {}
+    rows = zip(*(columns[name] for name in COLUMNS), strict=True)
+    for place, (action, name, side, price, quantity, how) in enumerate(rows):
+        order_id = places.setdefault(name, len(places))
+        if place in special or how not in (None, "gtc", "ioc"):
+            row = {name: column[place] for name, column in columns.items()} | {"cl_ord_id": order_id + 1}
+            attributes[place], record = _translated(row, instrument)
+        else:
+            # The same, many times quicker.
+            record = _packed(action, order_id, side, ticks.get(price), lots.get(quantity), how)
+        commands.append(record)
+    return ReplayWorkload("CSV", price_decimals, b"".join(commands), (), quantity_decimals, attributes), [*places]
+
+
+def _translated(row: Mapping[str, Any], instrument: Instrument) -> tuple[bytes, bytes]:
+    """The record of a row's attributes, or nothing, and that of its command."""
+    batch = pack_commands([command_of(row, instrument.symbol, ACCOUNT)], lambda _: instrument, NEWEST_LEVEL)
+    return batch[BATCH_HEADER_BYTES:-COMMAND_BYTES], batch[-COMMAND_BYTES:]
 
 
 def _units(path: Path, name: str, texts: Iterable[str | None]) -> tuple[int, Mapping[str, int]]:

@@ -180,7 +180,9 @@ def _run(
     if not workload.messages:
         raise InputError(f"{options.path}: the recording is empty; there is nothing to replay")
     mixed = options.engine == ClusterEngine.MIXED
-    plan = make_plan(workload, options.batch, options.kill_leader_at, options.window, handover=mixed)
+    # Attributes take the room of a command.
+    batch = min(options.batch, MAX_COMMANDS // 2) if workload.attributes else options.batch
+    plan = make_plan(workload, batch, options.kill_leader_at, options.window, handover=mixed)
     with open_reports(options.reports) as reports:
         yield (
             runner(_run_on_nodes(options, workload, plan)) if options.nodes else run_in_process(workload, plan),

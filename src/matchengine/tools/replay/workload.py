@@ -32,13 +32,17 @@ class BookRow(msgspec.Struct, frozen=True, gc=False):
 
 
 class ReplayWorkload(msgspec.Struct, frozen=True):
-    """``commands`` has one packed record per message; ``books`` are in order of position."""
+    """``commands`` has one packed record per message; ``books`` are in order of position.
+
+    ``attributes`` has the records that precede some of the commands, by their position.
+    """
 
     symbol: str
     price_decimals: int
     commands: bytes
     books: tuple[BookRow, ...] = ()
     quantity_decimals: int = 0
+    attributes: dict[int, bytes] = {}
 
     @property
     def messages(self) -> int:
@@ -56,7 +60,14 @@ class ReplayWorkload(msgspec.Struct, frozen=True):
 
     def batch(self, start: int, end: int) -> bytes:
         """The packed batch of the messages from ``start`` to ``end``, exclusive."""
-        return pack_batch(self.commands[start * COMMAND_BYTES : end * COMMAND_BYTES])
+        if not self.attributes:
+            return pack_batch(self._records(start, end))
+        return pack_batch(
+            b"".join(self.attributes.get(at, b"") + self._records(at, at + 1) for at in range(start, end))
+        )
+
+    def _records(self, start: int, end: int) -> bytes:
+        return self.commands[start * COMMAND_BYTES : end * COMMAND_BYTES]
 
 
 def new_order(order_id: int, side: Side, price: int | None, quantity: int, *, ioc: bool) -> bytes:
