@@ -131,6 +131,7 @@ def test_the_demonstration(matchengine_process, request, engine):
     done = matchengine_process("demo", "--seconds", 4, "--rate", 1000, "--seed", 5, "--engine", engine)
     assert done.code == 0, done.out + done.err
     assert done.out.splitlines()[-1] == ("sent 4,000, acknowledged 4,000, lost 0, doubled 0, state hashes agree: yes")
+    assert "made or lost 0.00 USD and 0 DEMO\n" in done.out
     assert "was killed" in done.out
     assert "watch it at http://127.0.0.1:" in done.out
 

@@ -27,8 +27,8 @@ def demo(
 
     Example: `matchengine demo --seconds 12 --seed 7`
 
-    Exit code 0 if no order was lost or executed twice and all nodes agree. With the extra `web`, it prints the
-    address of a page that shows the run.
+    Exit code 0 if no order was lost or executed twice, no unit of money was made or lost, and all nodes agree. With
+    the extra `web`, it prints the address of a page that shows the run.
 
     With `--web 127.0.0.1:8080` it opens a market with simulated traders instead, and a page to trade there.
 
@@ -62,5 +62,5 @@ def demo(
         return Exit.OK
     print(_BEGIN, flush=True)
     result = run(run_demo(seconds, seed, rate, screen(), work_dir, engine))
-    print(result.line(), flush=True)
+    print(result.text(), flush=True)
     return Exit.OK if result.good else Exit.FAILED

@@ -36,7 +36,9 @@ def market(
 
     Three market makers quote around a value that moves at random. One trader follows trends, and one trades without a
     reason. In an instrument without other orders, the same seed makes the same trades again. At the end the traders
-    cancel their orders, and the command shows what each has won or lost.
+    cancel their orders, and the command shows what each has won or lost, before fees.
+
+    In an instrument with assets, it deposits what they need, at first and whenever one runs short.
 
     Parameters
     ----------

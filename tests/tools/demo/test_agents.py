@@ -3,6 +3,7 @@
 import asyncio
 import math
 import statistics
+from functools import partial
 from itertools import pairwise
 
 import pytest
@@ -107,7 +108,9 @@ class ForgetfulClient:
 
 def test_the_makers_quote_again_when_an_answer_was_lost():
     engine, agents, told = exchange(), Agents(SETTINGS, 1, PRICE), []
-    asyncio.run(market.trade(ForgetfulClient(engine), agents, 4, told.append))
+    asyncio.run(
+        market.trade(ForgetfulClient(engine), agents, 4, told.append, partial(market.fund, None, None, pb.Instrument()))
+    )
     assert told == ["the traders wait: no answer"]
     assert agents.rejected == {}
 

@@ -1,11 +1,13 @@
 """The demonstration's verdict must be able to fail: each kind of loss and of doubling is seen."""
 
+from decimal import Decimal
+
 import pytest
 
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, ExecType, Side
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerVerdict, levels_of
-from matchengine.tools.demo.demonstration import OrderFlow
+from matchengine.tools.demo.demonstration import DemoResult, OrderFlow
 
 NEW, TRADE, CANCELED = ExecType.NEW, ExecType.TRADE, ExecType.CANCELED
 BUY, SELL = Side.BUY, Side.SELL
@@ -66,6 +68,15 @@ def test_an_exchange_that_does_not(traded, bids, asks, next_order, next_trade, v
 
 def test_a_report_that_comes_twice_is_doubled():
     assert ledger(report(NEW, 1), report(NEW, 1)).judge(levels_of([(100, 10, 1)], []), 2, 1) == LedgerVerdict(0, 1)
+
+
+@pytest.mark.parametrize(("owned", "change"), [("9.00", "0.00"), ("9.01", "0.01"), ("8.99", "0.01")])
+def test_a_cent_that_is_made_or_lost_is_seen(owned, change):
+    result = DemoResult(
+        5, 5, 0, 0, hashes_agree=True, deposited={"USD": Decimal("9.00")}, owned={"USD": Decimal(owned)}
+    )
+    assert result.good == (change == "0.00")
+    assert result.text().startswith(f"deposited 9.00 USD; made or lost {change} USD\n")
 
 
 def test_the_flow_depends_on_the_seed_alone():

@@ -30,6 +30,8 @@ _SPREAD: Final = 2e-4
 _RANGE: Final = 100
 _REPLACE: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
 _BID, _ASK = 1, 2
+#: So many times what it trades at a time is enough for an agent's orders and position.
+_STAKE: Final = 2000
 
 
 class MarketSettings(msgspec.Struct, frozen=True):
@@ -82,6 +84,11 @@ class Agent(ABC):
     def act(self, view: _View, chance: random.Random) -> Iterable[bytes]:
         """Its next commands."""
 
+    @property
+    def stake(self) -> int:
+        """How many lots it wants to own, and to be able to pay for."""
+        return _STAKE * self._lots
+
     def take(self, report: ReportRecord) -> None:
         """Note a report about one of its orders."""
         if report.exec_type == ExecType.TRADE:
@@ -90,7 +97,8 @@ class Agent(ABC):
             self.cash -= lots * report.last_px
         if report.exec_type == ExecType.CANCEL_REJECTED:
             # Somebody else has traded with the order, or another session has cancelled it.
-            self._open.pop(report.orig_cl_ord_id, None)
+            if report.reason == Reason.UNKNOWN_ORDER:
+                self._open.pop(report.orig_cl_ord_id, None)
         elif report.leaves_qty:
             self._open[report.cl_ord_id] = (report.price, report.leaves_qty)
         else:
@@ -206,6 +214,8 @@ class Agents:
         ]
         self._noise = Noise("noise", settings, instrument, _MAKERS + 1)
         self.all = [*self._acting, self._noise]
+        #: Those that may lack funds; whoever gives them their stakes takes them out.
+        self.short = {agent.account for agent in self.all}
         self._by_account = {agent.account: agent for agent in self.all}
 
     @property
@@ -241,6 +251,8 @@ class Agents:
             agent = self._by_account.get(report.account)
             if agent is not None:
                 agent.take(report)
+                if report.reason == Reason.INSUFFICIENT_FUNDS:
+                    self.short.add(agent.account)
 
     def _note(self, price: int, lots: int) -> None:
         self._view.last = price

@@ -7,6 +7,7 @@ import heapq
 import random
 import time
 from contextlib import AbstractAsyncContextManager, nullcontext
+from decimal import Decimal
 from pathlib import Path
 from typing import Final
 
@@ -21,12 +22,15 @@ from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, Tim
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.replication.client.server_role import MemberRole, role_of
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerLevels, LedgerVerdict, levels_of
+from matchengine.tools.demo.market import CASH, SYMBOL, list_with_assets
 from matchengine.tools.demo.screen import LADDER_LEVELS, Picture, Screen
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
-SYMBOL: Final = "DEMO"
-_TICK: Final = "0.01"
+#: They trade with each other.  What each gets lasts for the longest run at the highest rate.
+_ACCOUNTS: Final = range(1, 5)
+_FUNDS: Final = {CASH: Decimal("250000000.00"), SYMBOL: Decimal(25_000_000)}
 _BATCHES_PER_S: Final = 50
 _PICTURES_PER_S: Final = 5
 _DOWN_S: Final = 1.5
@@ -37,23 +41,29 @@ _PROBE_PRICE: Final = "1000000.00"
 
 
 class DemoResult(msgspec.Struct, frozen=True):
-    """The figures of the last line."""
+    """The figures of the last lines; ``owned`` is what all accounts have in the end, by asset."""
 
     sent: int
     acknowledged: int
     lost: int
     doubled: int
     hashes_agree: bool
+    deposited: dict[str, Decimal]
+    owned: dict[str, Decimal]
 
     @property
     def good(self) -> bool:
-        """Whether all orders were acknowledged, none was lost or doubled, and all nodes agree."""
-        return self.sent == self.acknowledged and not self.lost and not self.doubled and self.hashes_agree
+        """Whether all orders were acknowledged, no order and no unit was lost or doubled, and all nodes agree."""
+        is_whole = self.sent == self.acknowledged and self.owned == self.deposited
+        return is_whole and not self.lost and not self.doubled and self.hashes_agree
 
-    def line(self) -> str:
-        """The result as one line of text."""
+    def text(self) -> str:
+        """The result in two lines."""
         agree = "yes" if self.hashes_agree else "no"
+        deposited = " and ".join(f"{amount:,} {asset}" for asset, amount in self.deposited.items())
+        changes = (f"{abs(self.owned[asset] - amount):,} {asset}" for asset, amount in self.deposited.items())
         return (
+            f"deposited {deposited}; made or lost {' and '.join(changes)}\n"
             f"sent {self.sent:,}, acknowledged {self.acknowledged:,}, lost {self.lost}, doubled {self.doubled}, "
             f"state hashes agree: {agree}"
         )
@@ -74,7 +84,7 @@ async def run_demo(
             await cluster.start()
             async with (
                 _page(cluster, directory),
-                ExchangeClient(cluster.addresses, account=ACCOUNT, name="demo") as client,
+                ExchangeClient(cluster.addresses, name="demo") as client,
                 ExchangeReader(cluster.addresses) as reader,
             ):
                 return await _Demo(cluster, client, reader, screen).run(seconds, seed, rate)
@@ -107,15 +117,21 @@ class _Demo:
         self._story = ""
 
     async def run(self, seconds: float, seed: int, rate: int) -> DemoResult:
-        created = await self._client.add_instrument(SYMBOL, _TICK, "1")
-        flow = OrderFlow(seed, created.instrument)
+        flow = OrderFlow(seed, await list_with_assets(self._client))
+        await self._client.fund(
+            fundings.deposit(account, asset, str(amount)) for account in _ACCOUNTS for asset, amount in _FUNDS.items()
+        )
         self._started = time.monotonic()
         with self._screen:
             await self._play(flow, seconds, rate)
         verdict = await self._verdict()
         statuses = await self._cluster.state_hashes()
         agree = len({status.state_hash for status in statuses}) == 1
-        return DemoResult(self._sent, self._acknowledged, verdict.lost, verdict.doubled, agree)
+        deposited = {asset: amount * len(_ACCOUNTS) for asset, amount in _FUNDS.items()}
+        owned = dict.fromkeys(deposited, Decimal())
+        async for balance in self._reader.all_balances():
+            owned[balance.asset] += Decimal(balance.free) + Decimal(balance.locked)
+        return DemoResult(self._sent, self._acknowledged, verdict.lost, verdict.doubled, agree, deposited, owned)
 
     async def _play(self, flow: OrderFlow, seconds: float, rate: int) -> None:
         """Send the orders and kill the leader; the first error ends both."""
@@ -222,7 +238,7 @@ def _probe_order(cl_ord_id: int, side: pb.Side) -> pb.Command:
         price=_PROBE_PRICE,
         quantity="1",
     )
-    return pb.Command(account=ACCOUNT, new_order=order)
+    return pb.Command(account=_account_of(cl_ord_id), new_order=order)
 
 
 def _levels(depth: pb.DepthResponse) -> LedgerLevels:
@@ -233,13 +249,16 @@ def _levels(depth: pb.DepthResponse) -> LedgerLevels:
 
 # --- flow ----------------------------------------------------------------------------------
 
-ACCOUNT: Final = 1
 _START_TICKS: Final = 10_000
 _LOWEST_MID: Final = 100
 _WIDTH_TICKS: Final = 12
 _LIFE_COMMANDS: Final = (50, 1500)
 _CROSSING: Final = 0.12
 _IOC: Final = 0.08
+
+
+def _account_of(cl_ord_id: int) -> int:
+    return _ACCOUNTS[cl_ord_id % len(_ACCOUNTS)]
 
 
 class OrderFlow:
@@ -265,7 +284,7 @@ class OrderFlow:
         self._commands += 1
         if self._cancels and self._cancels[0][0] <= self._commands:
             _, cl_ord_id = heapq.heappop(self._cancels)
-            return CommandRecord(CommandType.CANCEL, account=ACCOUNT, orig_cl_ord_id=cl_ord_id)
+            return CommandRecord(CommandType.CANCEL, account=_account_of(cl_ord_id), orig_cl_ord_id=cl_ord_id)
         return self._new_order()
 
     def _new_order(self) -> CommandRecord:
@@ -284,7 +303,7 @@ class OrderFlow:
             ord_type=OrdType.LIMIT,
             time_in_force=time_in_force,
             instrument=self._instrument,
-            account=ACCOUNT,
+            account=_account_of(self._last_id),
             cl_ord_id=self._last_id,
             price=price,
             quantity=chance.randint(1, 100),

@@ -4,17 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from decimal import Decimal
+from functools import partial
 from typing import Final
 
 import msgspec
 
-from matchengine.errors import RefusedError, UnknownOutcomeError
+from matchengine.errors import NoLeaderError, RefusedError, UnknownOutcomeError
 from matchengine.tools.demo.agents import Agents, MarketSettings
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
+#: What the demonstrations trade, and what they pay with.
+SYMBOL: Final = "DEMO"
+CASH: Final = "USD"
+_MAKER_FEE, _TAKER_FEE = 100, 300
 #: With fewer ticks, the makers could not quote at different prices.
 _LEAST_TICKS: Final = 1000
 _MOST_TICKS: Final = 10**12
@@ -68,27 +74,62 @@ async def run_market(
         started = time.monotonic()
         turns = max(1, round(seconds / settings.turn_s))
         try:
-            await trade(client, agents, turns, on_progress)
+            await trade(client, agents, turns, on_progress, partial(fund, client, reader, instrument))
         except asyncio.CancelledError:
             await client.apply(agents.leave())  # they would stay open
             raise
         return _result(agents, instrument, turns, time.monotonic() - started)
 
 
-async def trade(client: ExchangeClient, agents: Agents, turns: int, on_progress: Callable[[str], None]) -> None:
+async def trade(
+    client: ExchangeClient,
+    agents: Agents,
+    turns: int,
+    on_progress: Callable[[str], None],
+    on_shortage: Callable[[Agents], Awaitable[None]],
+) -> None:
     """Let the agents trade, also through the death of the leader, and cancel their orders at the end."""
     await client.apply(agents.leave())  # those of an earlier run that was killed
     started, has_answer = time.monotonic(), True
     for turn in range(turns):
         await asyncio.sleep(started + turn * agents.settings.turn_s - time.monotonic())
         try:
+            if agents.short:
+                await on_shortage(agents)
             # Behind a lost answer there may be orders that the agents do not know, whose ids they would use again.
             agents.take((await client.apply(agents.turn() if has_answer else agents.leave())).packed)
             has_answer = True
-        except UnknownOutcomeError as error:
+        except (UnknownOutcomeError, NoLeaderError) as error:
             has_answer = False
             on_progress(f"the traders wait: {error}")
     await client.apply(agents.leave())
+
+
+async def fund(client: ExchangeClient, reader: ExchangeReader, instrument: pb.Instrument, agents: Agents) -> None:
+    """Fill up the free balances of the agents that are short to their stakes, if the instrument has assets."""
+    if instrument.HasField("assets"):
+        deposits = []
+        for agent in agents.all:
+            if agent.account in agents.short:
+                reader.account = agent.account
+                free = {each.asset: Decimal(each.free) for each in (await reader.balances()).balances}
+                base = agent.stake * Decimal(instrument.lot_size)
+                quote = base * agents.last * Decimal(instrument.tick_size)
+                for asset, stake in ((instrument.assets.base, base), (instrument.assets.quote, quote)):
+                    if (lacking := stake - free.get(asset, 0)) > 0:
+                        deposits.append(fundings.deposit(agent.account, asset, _text(lacking.normalize())))
+        await client.fund(deposits)
+    agents.short.clear()
+
+
+async def list_with_assets(client: ExchangeClient) -> int:
+    """List the instrument of the demonstrations, with its assets and fees; returns its number."""
+    await client.add_asset(CASH, 2)
+    await client.add_asset(SYMBOL, 0)
+    created = await client.add_instrument(SYMBOL, "0.01", "1")
+    await client.set_assets(SYMBOL, SYMBOL, CASH, max_fee=_TAKER_FEE)
+    await client.set_rules(SYMBOL, positions=True, maker_fee=_MAKER_FEE, taker_fee=_TAKER_FEE)
+    return created.instrument
 
 
 async def _find_instrument(reader: ExchangeReader, client: ExchangeClient, symbol: str) -> pb.Instrument:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -12,11 +13,11 @@ from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.server import listen, serve
 from matchengine.tools.demo.agents import Agents, MarketSettings
-from matchengine.tools.demo.market import trade
-from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.tools.demo.market import CASH, SYMBOL, fund, list_with_assets, trade
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
-SYMBOL: Final = "DEMO"
 _VISITOR: Final = 1
+_VISITORS_FUNDS: Final = {CASH: "1000000", SYMBOL: "10000"}
 _TRADERS: Final = 2
 _VOLATILITY: Final = 0.01
 _RATE: Final = 60
@@ -33,11 +34,17 @@ async def run_open_market(address: str, seed: int, work_dir: Path | None) -> Non
         cluster = LocalCluster(3, directory)
         try:
             await cluster.start()
-            async with ExchangeClient(cluster.addresses, account=_TRADERS, name="traders") as client:
-                created = await client.add_instrument(SYMBOL, "0.01", "1")
-                await client.set_rules(SYMBOL, positions=True)
-                agents = Agents(MarketSettings(seed, _VOLATILITY, _RATE, _TRADERS), created.instrument, _PRICE_TICKS)
-                jobs = [asyncio.create_task(trade(client, agents, _TURNS, _say)), asyncio.create_task(_revive(cluster))]
+            async with (
+                ExchangeClient(cluster.addresses, account=_TRADERS, name="traders") as client,
+                ExchangeReader(cluster.addresses) as reader,
+            ):
+                settings = MarketSettings(seed, _VOLATILITY, _RATE, _TRADERS)
+                agents = Agents(settings, await list_with_assets(client), _PRICE_TICKS)
+                for asset, amount in _VISITORS_FUNDS.items():
+                    await client.deposit(_VISITOR, asset, amount)
+                funding = partial(fund, client, reader, (await reader.instrument_status(SYMBOL)).instrument)
+                trading = trade(client, agents, _TURNS, _say, funding)
+                jobs = [asyncio.create_task(trading), asyncio.create_task(_revive(cluster))]
                 _welcome(cluster, directory, address)
                 try:
                     await serve(Settings(cluster.addresses, KeyFile(directory / "keys.json")), listening)
