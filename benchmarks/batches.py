@@ -14,29 +14,35 @@ from unittest.mock import patch
 
 from benchmarks import flow
 from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
-from benchmarks.flow import BATCH, ONE_ACCOUNT, ROOT, VENUE, engine_after
+from benchmarks.flow import ACCOUNTS, BATCH, FEE_ACCOUNT, ONE_ACCOUNT, ROOT, VENUE, WITHOUT_BALANCES, engine_after
 from benchmarks.pages import Figures
 from matchengine.cluster.local import ClusterEngine
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
 from matchengine.replication.client.client import Client
 
 
 async def cluster(plan: Plan) -> Rows:
     """Each figure on new nodes."""
-    for name in (VENUE, ONE_ACCOUNT):
-        rate = await _throughput(plan, name)
-        figures = {"messages/s": rate}
-        if plan.beside is not None:
-            figures |= plan.beside.compared(rate, await _throughput(plan, name, release=plan.beside))
-        if name == VENUE:
-            with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
-                figures["with `--journal off`"] = await _throughput(plan, name)
-        yield name, figures
+    with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
+        without_journal = await _throughput(plan, VENUE)
+    rate = await _throughput(plan, VENUE)
+    unfunded = await _compared(plan, WITHOUT_BALANCES)
+    cost = 100 * unfunded["messages/s"] / rate
+    yield VENUE, {"messages/s": rate, "% of the time without balances": cost, "with `--journal off`": without_journal}
+    yield WITHOUT_BALANCES, unfunded
+    yield ONE_ACCOUNT, await _compared(plan, ONE_ACCOUNT)
     yield "one account, with TLS", {"messages/s": await _throughput(plan, ONE_ACCOUNT, tls=True)}
     result = NEEDS_GO
     if has_go_programs():
         result = {"messages/s": await _throughput(plan, ONE_ACCOUNT, backend=ClusterEngine.HASHICORP)}
     yield "one account, HashiCorp backend", result
+
+
+async def _compared(plan: Plan, name: str) -> Figures:
+    """The rate of a flow that earlier releases can run as well."""
+    rate = await _throughput(plan, name)
+    if plan.beside is None:
+        return {"messages/s": rate}
+    return {"messages/s": rate} | plan.beside.compared(rate, await _throughput(plan, name, release=plan.beside))
 
 
 async def _throughput(plan: Plan, name: str, **options) -> float:
@@ -83,8 +89,8 @@ async def drop_copy(plan: Plan) -> Rows:
     """The same for one stream of the reports of all accounts."""
     for name in (VENUE, ONE_ACCOUNT):
         rate, sent, at_end, in_all, behind_s = await _followed(plan, name, "drop-copy")
-        matching = engine_after(flow.settings(name))
-        reports = sum((len(matching.execute(batch, 0)) - ANSWER_HEADER_BYTES) // REPORT_BYTES for batch in sent)
+        before, after = engine_after(flow.settings(name)), engine_after(flow.settings(name), sent)
+        reports = sum(after.account_sequence(each) - before.account_sequence(each) for each in (FEE_ACCOUNT, *ACCOUNTS))
         yield (
             name,
             {

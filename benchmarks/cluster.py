@@ -15,7 +15,8 @@ from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import ChildProcess, NodeProcess, node_command
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpack_report
-from matchengine.exchange.layout import KIND_ORDERS
+from matchengine.exchange.layout import KIND_ORDERS, MONEY_KINDS
+from matchengine.exchange.money_codec import unpack_outcomes
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.client import Client
@@ -114,7 +115,9 @@ async def submit_all(client: Client, batches: Iterable[bytes]) -> None:
 
 
 def _check(answer: bytes) -> None:
-    """A batch that is refused as a whole would cost nothing."""
+    """A batch that is refused as a whole would cost nothing, and orders without their funds little."""
     header = answer_header(answer)
     if header.kind == KIND_ORDERS and header.count == 1:
         raise RuntimeError(f"a batch was answered with {unpack_report(answer, ANSWER_HEADER_BYTES)}")
+    if header.kind in MONEY_KINDS and (refused := [each for each in unpack_outcomes(answer) if each.reason]):
+        raise RuntimeError(f"a batch was answered with {refused[0]}")

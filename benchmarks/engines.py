@@ -12,6 +12,7 @@ from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 
 _PASS = str(flow.ROOT / "benchmarks" / "engine_pass.py")
+_RECORDED = "recorded, as in a node"
 _DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
 _JARS = flow.ROOT / "build" / "exchange-core"
 #: exchange-core's libraries were written for Java 8, and reach into these packages.
@@ -21,17 +22,27 @@ _JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each
 
 async def speed(plan: Plan) -> Rows:
     """One pass of the flow, in CPU time."""
+    rows: dict[str, Figures] = {}
+    trades = {}
     for name, batches in plan.flow.batches.items():
         messages, settings = len(batches) * flow.BATCH, flow.settings(name)
         ours = await _engine_pass(THIS, settings, batches)
         figures = {"messages/s": messages / ours["cpu_s"]}
-        if plan.beside is not None:
+        if plan.beside is not None and name != flow.VENUE:
             theirs = await _engine_pass(plan.beside, settings, batches)
             if theirs["trades"] != ours["trades"]:
                 raise RuntimeError(f"{name}: {plan.beside.name} has {theirs['trades']} trades, not {ours['trades']}")
             figures |= plan.beside.compared(figures["messages/s"], messages / theirs["cpu_s"])
         recorded = await _engine_pass(THIS, settings, batches, "--recorded")
-        yield name, figures | {"recorded, as in a node": messages / recorded["cpu_s"]}
+        rows[name] = figures | {_RECORDED: messages / recorded["cpu_s"]}
+        trades[name] = ours["trades"]
+    if trades[flow.VENUE] != trades[flow.WITHOUT_BALANCES]:
+        raise RuntimeError(f"balances have changed the trades: {trades}")
+    funded, unfunded = rows[flow.VENUE], rows[flow.WITHOUT_BALANCES]
+    funded["% of the time without balances"] = 100 * unfunded["messages/s"] / funded["messages/s"]
+    funded["recorded, % of the time without"] = 100 * unfunded[_RECORDED] / funded[_RECORDED]
+    for row in rows.items():
+        yield row
 
 
 async def exchange_core(plan: Plan) -> Rows:

@@ -18,12 +18,13 @@ from matchengine.exchange.client_ids import number_of, pack_text
 from matchengine.exchange.codec import Attributes, CommandRecord, CommandType, OrderFlag, OrdType, Side, TimeInForce
 from matchengine.exchange.layout import KIND_RULES, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import Limit, Rule, SelfTrade
+from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_asset, pack_funding, pack_naming
+from matchengine.exchange.types import Limit, MovementKind, Rule, SelfTrade
 from matchengine.tools.replay.flash import load_flash
 
 ROOT = Path(__file__).resolve().parents[1]
 SYMBOL = "BENCH"
-VENUE, ONE_ACCOUNT = "a venue", "one account"
+VENUE, WITHOUT_BALANCES, ONE_ACCOUNT = "a venue", "a venue without balances", "one account"
 #: Messages in a batch; the attributes of an order do not count.
 BATCH = 1_000
 ACCOUNTS = range(1, 1_001)
@@ -31,6 +32,10 @@ VENUE_INSTRUMENTS = range(1, 17)
 BOOK_INSTRUMENTS = range(1, 1_001)
 #: A venue's fees in millionths, and its limits: each order is checked against them, but none reaches them.
 _MAKER_FEE, _TAKER_FEE, _MAX_SIZE = 100, 300, 10**12
+#: The number of a venue's currency, which has cents; those of its shares follow.  No account runs out of either.
+_CASH, _CENTS, _SHARES = 1, 10**15, 10**10
+#: It gets the fees, and does not trade.
+FEE_ACCOUNT = 0
 
 #: Of so many orders of a venue that may rest, one is a stop order and one an iceberg.
 _SPECIAL = 50
@@ -48,7 +53,7 @@ class Flow:
     """The same messages twice, in full batches.  They leave empty books, so they can repeat."""
 
     name: str
-    #: Of VENUE and of ONE_ACCOUNT.
+    #: Of VENUE, of WITHOUT_BALANCES, which are the same, and of ONE_ACCOUNT.
     batches: dict[str, list[bytes]]
 
 
@@ -99,8 +104,8 @@ def _flow(name: str, commands: bytes) -> Flow:
     parts = [commands[start : start + size] for start in range(0, len(commands) - size + 1, size)][:-1]
     cancels = [CommandRecord(CommandType.CANCEL_ALL, account=account).pack() for account in ACCOUNTS]
     last = codec.pack_batch(b"".join(cancels))
-    venue = [_text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts]
-    return Flow(name, {VENUE: [*venue, last], ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
+    venue = [*(_text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts), last]
+    return Flow(name, {VENUE: venue, WITHOUT_BALANCES: venue, ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
 
 
 def _instruments_of(account: int) -> range:
@@ -156,7 +161,7 @@ def listings(instruments: Iterable[int]) -> list[bytes]:
 
 
 def settings(name: str) -> list[bytes]:
-    """The instruments, rules and limits that come before the batches of VENUE or ONE_ACCOUNT."""
+    """The instruments, rules, limits and funds that come before the batches of this name."""
     if name == ONE_ACCOUNT:
         return listings([1])
     rules = {Rule.POSITIONS: 1, Rule.MAKER_FEE: _MAKER_FEE, Rule.TAKER_FEE: _TAKER_FEE}
@@ -171,7 +176,22 @@ def settings(name: str) -> list[bytes]:
         for instrument in _instruments_of(account)
         for limit in (Limit.MAX_ORDER_QUANTITY, Limit.MAX_ORDER_AMOUNT, Limit.MAX_POSITION)
     ]
-    return listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in _parts(records)]
+    batches = listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in _parts(records)]
+    return batches + _money() if name == VENUE else batches
+
+
+def _money() -> list[bytes]:
+    """The batches that give each instrument its assets, and each account funds for its instruments."""
+    batches = [pack_asset("USD", 2)]
+    for number in VENUE_INSTRUMENTS:
+        naming = AssetNaming(number, _CASH + number, _CASH, FEE_ACCOUNT, max_fee=_TAKER_FEE)
+        batches += [pack_asset(f"SHARE{number}", 0), pack_naming(naming)]
+    deposits = (
+        FundingRequest(MovementKind.DEPOSIT, "bank", account=account, asset=asset, amount=amount)
+        for account in ACCOUNTS
+        for asset, amount in ((_CASH, _CENTS), *((_CASH + number, _SHARES) for number in _instruments_of(account)))
+    )
+    return [*batches, *map(pack_funding, _parts(deposits))]
 
 
 @cache

@@ -16,7 +16,7 @@ Samples = dict[str, list[Result]]
 
 #: What the README states: its words, and the part, row and column of the figure.
 HEADLINES = {
-    "a venue's orders in batches: 1,000 accounts, limits, fees, text ids": ("batches", "a venue", "messages/s"),
+    "a venue's orders in batches: 1,000 accounts, balances, limits, fees": ("batches", "a venue", "messages/s"),
     "the same orders from one account without rules": ("batches", "one account", "messages/s"),
     "a single order": ("single", "1 caller", "ms, median"),
     "100 FIX sessions through one gateway": ("fix", "100 sessions, 32 orders in flight each", "orders/s"),

@@ -16,13 +16,13 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 
-@pytest.mark.parametrize("level", [6, NEWEST_LEVEL])
-def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(level):
-    *batches, last = flow.generated_flow(5_000).batches[flow.VENUE]
+@pytest.mark.parametrize(("name", "level"), [(flow.WITHOUT_BALANCES, 6), (flow.VENUE, NEWEST_LEVEL)])
+def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(name, level):
+    *batches, last = flow.generated_flow(5_000).batches[name]
     assert max(map(len, batches)) <= MAX_BATCH_BYTES
     assert {len(unpack_batch(batch)) for batch in [*batches, last]} == {flow.BATCH}
     venue = MatchingEngine(level=level)
-    for batch in [*flow.settings(flow.VENUE), *batches]:
+    for batch in [*flow.settings(name), *batches]:
         venue.execute(batch, 0)
     assert set(venue.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER, Reason.SELF_TRADE_PREVENTED}
     news = [command for batch in batches for command in unpack_batch(batch) if command.type == CommandType.NEW]
@@ -32,7 +32,7 @@ def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(level):
     assert any(new.attributes and new.attributes.display_quantity for new in resting)
     for instrument in flow.VENUE_INSTRUMENTS:
         positions = filter(None, (venue.position(account, instrument) for account in flow.ACCOUNTS))
-        assert any(position.fees > 0 for position in positions)
+        assert any((position.quote_fees if name == flow.VENUE else position.fees) > 0 for position in positions)
     venue.execute(last, 0)
     assert venue.totals()[0] == 0
 
@@ -97,6 +97,6 @@ def test_the_parts_run():
     command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
-    assert printed.count(f"| messages/s | {ROOT.name} | % of that |") == 2
+    assert printed.count(f"| {ROOT.name} | % of that |") == printed.count("| % of the time without balances |") == 2
     for _, row, _ in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
