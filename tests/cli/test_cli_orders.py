@@ -58,6 +58,15 @@ def test_orders_and_changes_prevent_self_trades(sent, choice):
     assert (sent[0].new_order.self_trade, sent[1].replace.self_trade) == (wanted, wanted)
 
 
+def test_orders_take_profits_wait_for_activation_and_spend_amounts(sent):
+    for options in ("5 --stop 9 --take-profit", "5 --trail 1% --activation 8", "--amount 70"):
+        assert main(["submit", "ACME", "sell", *options.split()]) == 0
+    assert main(["replace", "1", "--stop", "6"]) == 0
+    orders = [(each.new_order.take_profit, each.new_order.activation_price, each.new_order.amount) for each in sent]
+    assert orders[:3] == [(True, "", ""), (False, "8", ""), (False, "", "70")]
+    assert (sent[2].new_order.quantity, sent[3].replace.stop_price, sent[3].replace.price) == ("", "6", "")
+
+
 def test_a_change_may_be_post_only(sent):
     assert main(["replace", "1", "--price", "8"]) == main(["replace", "1", "--price", "8", "--post-only"]) == 0
     assert [command.replace.post_only for command in sent] == [False, True]

@@ -56,8 +56,7 @@ def test_pages_that_use_the_cluster_of_the_readme(run_blocks):
     buy_through_the_fix_gateway(readme.fix_address)
     print(file=readme.shell.stdin, flush=True)
     let_the_first_node_lead(readme)
-    # That page changes the instrument, which ends the simulated trades that others wait for.
-    for page, blocks in sorted(RUN.items(), key=lambda each: each[0].name == "auctions.md"):
+    for page, blocks in RUN.items():
         if blocks and page not in WITH_NODES:
             run_blocks(blocks, readme.addresses)
 
