@@ -612,6 +612,8 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
             yield
     for instrument in reader.table.all():
         is_delisted = books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED
+        if is_delisted and books.rule(instrument.number, Rule.DUE):
+            raise ValueError(f"snapshot: instrument {instrument.number} is delisted, but a phase of it is due")
         if not is_delisted and reader.table.find(instrument.symbol) is not instrument:
             raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")
         if is_delisted and books.has_orders(instrument.number):
