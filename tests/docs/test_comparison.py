@@ -15,7 +15,7 @@ EVIDENCE = {
     "icebergs": ["The next part queues again"],
     "pegged orders": ["The price follows the midpoint"],
     "immediate or cancel, fill or kill": ["Immediate or cancel", "Fill or kill does not trade in part"],
-    "day, good till date": ["A day order stays until midnight", "An order ends at its time"],
+    "day, good till date": ["A day order ends with the close", "An order ends at its time"],
     "post-only": ["Post-only never takes"],
     "minimum quantity": ["Less than the minimum quantity does not trade"],
     "one cancels the other": ["The stop order is triggered, and the other one goes"],
