@@ -9,11 +9,11 @@ from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.instrument_assets import (
-    Base,
+    BaseAsset,
     FeeAccount,
     FeeMode,
     MaxFee,
-    Quote,
+    QuoteAsset,
     assets_of,
     given_assets,
     require_both,
@@ -39,8 +39,8 @@ def add(
     *,
     tick: str = "0.01",
     lot: str = "1",
-    base: Base = None,
-    quote: Quote = None,
+    base: BaseAsset = None,
+    quote: QuoteAsset = None,
     fee_mode: FeeMode = None,
     max_fee: MaxFee = None,
     fee_account: FeeAccount = None,

@@ -11,8 +11,8 @@ from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.types import WHOLE_RATE
 from matchengine.v1 import exchange_pb2 as pb
 
-Base: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
-Quote: TypeAlias = Annotated[str | None, Parameter(help="The asset that it is paid with. Neither ever changes.")]
+BaseAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
+QuoteAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that it is paid with. Neither ever changes.")]
 FeeMode: TypeAlias = Annotated[
     Literal["quote", "received"] | None,
     Parameter(help="Fees are paid in the quote asset, as at first, or out of what each side receives."),

@@ -11,11 +11,11 @@ from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.instrument_assets import (
-    Base,
+    BaseAsset,
     FeeAccount,
     FeeMode,
     MaxFee,
-    Quote,
+    QuoteAsset,
     assets_of,
     given_assets,
     require_both,
@@ -70,8 +70,8 @@ def set_(
     positions: bool | None = None,
     maker_fee: Annotated[int | None, whole(-(10**6), 10**6)] = None,
     taker_fee: Annotated[int | None, whole(0, 10**6)] = None,
-    base: Base = None,
-    quote: Quote = None,
+    base: BaseAsset = None,
+    quote: QuoteAsset = None,
     fee_mode: FeeMode = None,
     max_fee: MaxFee = None,
     fee_account: FeeAccount = None,

@@ -22,10 +22,10 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 T = TypeVar("T")
 
-Source: TypeAlias = Annotated[
+_Source: TypeAlias = Annotated[
     str, Parameter(help="Who instructs, in up to 16 characters. With it and `--number`, a repeat moves nothing.")
 ]
-Number: TypeAlias = Annotated[
+_Number: TypeAlias = Annotated[
     int | None, whole(1, 2**63 - 1), Parameter(help="The place among the instructions of the source: 1, 2, 3, ...")
 ]
 _Holder: TypeAlias = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
@@ -167,8 +167,8 @@ def deposit(
     amount: str,
     /,
     *,
-    source: Source = "",
-    number: Number = None,
+    source: _Source = "",
+    number: _Number = None,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
@@ -204,8 +204,8 @@ def transfer(
     amount: str,
     /,
     *,
-    source: Source = "",
-    number: Number = None,
+    source: _Source = "",
+    number: _Number = None,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
@@ -241,8 +241,8 @@ def withdraw(
     amount: str,
     /,
     *,
-    source: Source = "",
-    number: Number = None,
+    source: _Source = "",
+    number: _Number = None,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
