@@ -162,6 +162,7 @@ async def test_the_feed_has_every_change_of_a_balance_and_only_orders_are_tracke
         assert (transfer.change.amount, transfer.change.other_account) == ("-0.50", SELLER)
         assert held(cancel.balances) == {"USD": ("1999.50", "0.00")}
         assert (await reader.order(cl_ord_id="first")).last_report == cancel
+        assert list((await reader.past_orders(cl_ord_id=cancel.cl_ord_id)).reports) == [cancel]
 
 
 async def test_a_bust_needs_a_trade_and_its_funds(venue):
