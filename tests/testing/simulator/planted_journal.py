@@ -39,7 +39,7 @@ JOURNAL = (
                 "max(own, default=state.entry)": "min(state.entry, journal.view.tables[-1].summary.until)"}),
             LAGGING, habits=recording),
     Planted("the journal is said to be complete from the start of a gap", "", "journal",
-            edited(JournalView.complete_since, {"gap.time": "gap.since"}), LAGGING, habits=recording),
+            edited(JournalView.complete_since, {"self.period(gap)[1]": "gap.since"}), LAGGING, habits=recording),
     Planted("a range is filled without its last entry", "", "journal",
             edited(whole_batches, {"part.index <= until": "part.index < until"}), LAGGING, habits=recording, seed=1),
     Planted("the last entry of a missing range is never asked for", "", "journal",
