@@ -26,7 +26,7 @@ from matchengine.util.printable import json_line
 from matchengine.venue.client.columns import MOVEMENT_COLUMNS, STATEMENT_COLUMNS
 from matchengine.venue.client.exchange import ExchangeReader
 
-Asset: TypeAlias = Annotated[str, Parameter(help="Only this asset.", show_default=False)]
+_Asset: TypeAlias = Annotated[str, Parameter(help="Only this asset.", show_default=False)]
 
 _MOVEMENTS: Final = [*MOVEMENT_COLUMNS.values()]
 _STATEMENT: Final = [*STATEMENT_COLUMNS.values()]
@@ -34,7 +34,7 @@ _STATEMENT: Final = [*STATEMENT_COLUMNS.values()]
 
 def movements(
     *,
-    asset: Asset = "",
+    asset: _Asset = "",
     from_: From = None,
     to: To = None,
     last: Last = None,
@@ -78,7 +78,7 @@ def movements(
 
 def statement(
     *,
-    asset: Asset = "",
+    asset: _Asset = "",
     from_: From = None,
     to: To = None,
     account: Account = 1,
