@@ -73,6 +73,7 @@ _ACCOUNTS_AT_ONCE: Final = 8192
 #: The types of the records in batches of rules.
 _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
+_REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
 
 _T = TypeVar("_T")
@@ -207,11 +208,7 @@ class MatchingEngine(EngineQueries):
         if self._time >= self.calendars.due:
             yield from self._set_ahead(self.calendars.pass_time(self._time, self._phase), index)
         kind, count = _kind_and_count(batch)
-        if (kind, count, len(batch)) == (
-            layout.KIND_TIME,
-            0,
-            BATCH_HEADER_BYTES,
-        ) and self._level >= levels.TRADING_DAYS:
+        if batch == _REPAIR and self._level >= levels.TRADING_DAYS:
             yield from self._turn_back(time_ns)
             batch, kind = pack_batch(b""), layout.KIND_ORDERS
         if (orders := self._orders_in(batch, kind, count)) is not None:
