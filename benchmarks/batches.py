@@ -14,9 +14,10 @@ from unittest.mock import patch
 
 from benchmarks import flow
 from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
-from benchmarks.flow import ACCOUNTS, BATCH, FEE_ACCOUNT, ONE_ACCOUNT, ROOT, VENUE, WITHOUT_BALANCES, engine_after
+from benchmarks.flow import BATCH, FEE_ACCOUNT, ONE_ACCOUNT, ROOT, VENUE, WITHOUT_BALANCES, engine_after
 from benchmarks.pages import Figures
 from matchengine.cluster.local import ClusterEngine
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
 from matchengine.replication.client.client import Client
 
 
@@ -89,8 +90,9 @@ async def drop_copy(plan: Plan) -> Rows:
     """The same for one stream of the reports of all accounts."""
     for name in (VENUE, ONE_ACCOUNT):
         rate, sent, at_end, in_all, behind_s = await _followed(plan, name, "drop-copy")
-        before, after = engine_after(flow.settings(name)), engine_after(flow.settings(name), sent)
-        reports = sum(after.account_sequence(each) - before.account_sequence(each) for each in (FEE_ACCOUNT, *ACCOUNTS))
+        matching = engine_after(flow.settings(name))
+        reports = sum((len(matching.execute(batch, 0)) - ANSWER_HEADER_BYTES) // REPORT_BYTES for batch in sent)
+        reports += matching.account_sequence(FEE_ACCOUNT)  # no answer has the reports of its income
         yield (
             name,
             {
