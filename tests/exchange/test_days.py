@@ -67,3 +67,13 @@ def test_the_new_level_changes_neither_old_day_orders_nor_statistics_that_have_e
     assert volume_after(market, "D buys 5 at 99, day") == 0
     assert market.execute("at 05:00") == ["D expired"]
     assert market.execute("at 24:00") == ["C expired"]
+
+
+@every_build
+def test_what_an_expiry_would_trigger_does_not_put_off_the_close(build):
+    market = Market(build())
+    book = ("A buys 5 at 100, day", "B sells 1 at 101, until 17:00", "B2 sells 1 at 104", "B3 sells 9 at 120")
+    pegs = ("C buys 5, pegged to the midpoint, floating", "D sells 3, pegged to the midpoint, floating")
+    volume_after(market, "rule closed at 17:00", "rule band 5", *book, *pegs, "E buys 5, stop 102")
+    assert market.execute("at 17:01") == ["B expired", "A expired"]
+    assert market.book() == "asks 104: B2 1; 120: B3 9 | closed"

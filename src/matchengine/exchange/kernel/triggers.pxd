@@ -26,11 +26,13 @@ cdef inline void go_on(State* state) noexcept:
     if state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, first):
         return
     state.taker.first_price = 0
-    if _follow(state, instrument, last) or _keep_reached(state, instrument, last):
-        return
-    # While orders are collected, all of these wait.
-    if rules.is_continuous(instrument) and (_trigger(state, instrument) or _match_hidden(state, instrument)):
-        return
+    # While time passes, what is due comes first: nothing trades behind a close, or begins an auction in its place.
+    if not (state.level >= TRADING_DAYS and 0 < rules.due_time(instrument) <= state.time):
+        if _follow(state, instrument, last) or _keep_reached(state, instrument, last):
+            return
+        # While orders are collected, all of these wait.
+        if rules.is_continuous(instrument) and (_trigger(state, instrument) or _match_hidden(state, instrument)):
+            return
     if state.first_moved == state.last_moved:
         state.tasks &= ~TRIGGERING
     state.first_moved += 1

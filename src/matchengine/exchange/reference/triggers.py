@@ -25,7 +25,9 @@ class Triggers:
 
     def run(self, book: OrderBook) -> Iterator[None]:
         """Go on until nothing is left to trade; each trade may reach more stops, which come before hidden orders."""
-        while book.waiting:
+        # While time passes, what is due comes first: nothing trades behind a close, or begins an auction in its place.
+        state = self._state
+        while book.waiting and not (state.level >= levels.TRADING_DAYS and 0 < book.rules.due <= state.time):
             yield from self._pass_last_price(book)
             if stop := _reached_stop(book):
                 yield from self._trigger(book, stop)
