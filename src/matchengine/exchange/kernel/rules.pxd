@@ -219,7 +219,7 @@ cdef inline void plan_day_end(State* state, Instrument* instrument) noexcept:
         return
     if not _has_sessions(state, instrument):
         # Nothing has to happen at midnight but to orders.
-        end = next_midnight(state.time) if instrument.day_orders else 0
+        end = next_midnight(state.time) if instrument.day_orders and state.time < INT64_MAX else 0
     elif not instrument.rules[CALENDAR]:
         end = _next_time(instrument.rules[CLOSED_AT], state.time)
     if end != instrument.rules[DAY_END]:

@@ -91,7 +91,7 @@ class Rules:
         elif self[Rule.CLOSED_AT]:
             self[Rule.DAY_END] = self._next_time(Rule.CLOSED_AT, time)
         else:
-            self[Rule.DAY_END] = next_midnight(time) if has_day_orders else 0
+            self[Rule.DAY_END] = next_midnight(time) if has_day_orders and time < MAX_INT64 else 0
 
     def due_phase(self, time: int) -> Phase:
         """The last phase that should have begun by a time; nothing but a command ends a halt."""
