@@ -10,6 +10,7 @@ from planted_grouped import GROUPED
 from planted_journal import JOURNAL
 from planted_known import KNOWN
 from planted_market import MARKET
+from planted_money import MONEY
 from planted_node import NODE
 from planted_raft import RAFT
 from planting import Planted, around
@@ -17,7 +18,7 @@ from planting import Planted, around
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.world import World
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY)
 
 
 def seeds_of(planted: Planted) -> Iterator[int]:
@@ -35,6 +36,7 @@ def find(planted: Planted) -> Result:
         # The same holds for delays that only save work.
         world.limits["max_lag_ticks"] = 0
         world.retention = None  # and for journals on disk
+        world.has_money = False
         planted.habits(world)
 
     with pytest.MonkeyPatch.context() as patch:

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
+from planted_money import funded
+from planting import LAGGING, around
+
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
@@ -12,6 +16,7 @@ from matchengine.testing.simulator.market_operator import is_administrator, trad
 from matchengine.testing.simulator.simulation import Plan, run
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
+from matchengine.testing.simulator.world import World
 from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Between two batches.
@@ -54,3 +59,19 @@ def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
     assert counts["instruments: change"] >= 2
     assert counts["instruments: delist"] >= 1
     assert counts["commands without a grant"] > 50
+
+
+def test_money_moves_in_every_way_through_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    def choose_habits(choose, world, nodes):
+        choose(world, nodes)
+        funded(world)
+
+    around(World, "_choose_habits", choose_habits)(monkeypatch)
+    wanted = {f"funding: {kind}" for kind in ("deposit", "transfer", "withdrawal_posted", "withdrawal_voided")}
+    wanted |= {"settled fills", "orders without funds", "busts", "repeated instructions", "restarts of the back office"}
+    for seed in range(10):
+        result = run(Plan(seed, steps=4000, nodes=3, faults=LAGGING))
+        assert result.failure is None
+        if not (wanted := {each for each in wanted if not result.counts.get(each)}):
+            break
+    assert not wanted

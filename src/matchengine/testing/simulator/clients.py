@@ -147,13 +147,16 @@ class SimulatedClient:
         if len(self.queue) >= self._window or self._session.is_alone:
             return
         self.submitted += 1
-        command = self.context.command(self._chance, self.number, self.submitted, self._known)
+        command = self._command()
         self._observer.issued(self, command)
         ticket = Ticket(self.submitted, command, self.context.timeline.now)
         if self.queue.session_id and not self.queue and self._chance.happens(_ALONE):
             self._session.send_alone(ticket)
         else:
             self._session.driver.add(ticket.command, ticket)
+
+    def _command(self) -> bytes:
+        return self.context.command(self._chance, self.number, self.submitted, self._known)
 
     # --- callbacks of the session ----------------------------------------------------------
 

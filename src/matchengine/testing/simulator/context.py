@@ -57,6 +57,8 @@ _ORDER_ENTRY: Final = (0.0, 0.0, 0.5, 1.0)
 USUAL_WORK: Final = (200, 40_000)
 #: The share of clusters whose journals are on disk; more of them would make a seed much dearer.
 _JOURNALS: Final = 0.4
+#: The share of clusters with money, among those whose levels rise.
+_MONEY: Final = 0.5
 #: The share of nodes that stay on the reference book, as where nothing is compiled.
 _REFERENCE_BOOKS: Final = 0.15
 
@@ -139,6 +141,12 @@ class Context:
         self.order_entry = self.stream("order entry").choice(_ORDER_ENTRY)
         self._choose_delays(self.stream("delays"))
         self._choose_journal(self.stream("journal"))
+        #: Whether there is a back office, which gives instruments assets and calendars.
+        self.has_money = (
+            type(self.workload) is ExchangeWorkload
+            and bool(self.library_levels)
+            and self.stream("money").happens(_MONEY)
+        )
 
     def _choose_journal(self, chance: Chance) -> None:
         retention = SmallSteps(

@@ -35,6 +35,7 @@ _READ_BYTES: Final = 2000
 #: How often a subscriber goes to another node although its own one works.
 _MOVES: Final = 0.02
 _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
+_ABOUT_MONEY: Final = (ExecType.MOVEMENT, ExecType.TRADE_CANCEL)
 
 
 class FollowedFeeds(Checker):
@@ -214,7 +215,8 @@ class _Judge:
         for record in (each for chunk in batch.reports for each in loops.split(chunk)):
             report = unpack_report(record)
             if report.exec_type not in _REJECTIONS:
-                if report.instrument:  # not a cancellation of everything that an account has
+                # Neither a cancellation of everything that an account has, nor a report about money alone.
+                if report.instrument and report.exec_type not in _ABOUT_MONEY:
                     counts[report.instrument] += 1
                 self._step((False, report.account), 1, batch, record[:REPORT_BYTES])
         for chunk in batch.updates:

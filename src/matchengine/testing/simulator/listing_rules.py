@@ -14,14 +14,13 @@ import msgspec
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     REPORT_BYTES,
-    ReportRecord,
     answer_header,
     batch_header,
     unpack_batch,
     unpack_definition,
     unpack_listed,
 )
-from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.layout import (
     KIND_INSTRUMENT,
     KIND_RULES,
@@ -47,13 +46,14 @@ _Positions: TypeAlias = dict[tuple[int, int], tuple[int, int, int, int]]
 
 
 class _Listed(msgspec.Struct):
-    """An instrument with its tick and lot; ``is_booked`` says whether positions are."""
+    """An instrument with its tick and lot; ``is_booked`` says whether positions are, which a change gives ``heir``."""
 
     number: int
     tick: int
     lot: int
     is_delisted: bool = False
     is_booked: bool = False
+    heir: int = 0
 
 
 class ListedInstruments(Checker):
@@ -73,6 +73,7 @@ class ListedInstruments(Checker):
         #: The instrument of each open order.
         self._open: dict[int, int] = {}
         self._positions: _Positions = defaultdict(lambda: (0, 0, 0, 0))
+        self._booked_trades: set[int] = set()
         #: What every node has to have behind a command that has changed an instrument.
         self._expected: dict[bytes, _Positions] = {}
 
@@ -84,10 +85,9 @@ class ListedInstruments(Checker):
         if entry.data not in self._executed:
             # Some node has executed every entry before, so this is the first time in the order of the log.
             self._executed.add(entry.data)
+            self._read(process, entry, exchange)
             if answer_header(answer).kind == KIND_INSTRUMENT:
                 self._define(process, entry, *unpack_listed(answer))
-            else:
-                self._read(process, entry, exchange)
         if entry.data in self._expected:
             self._compare(process, exchange.engine, self._expected[entry.data])
 
@@ -115,7 +115,7 @@ class ListedInstruments(Checker):
         if action != Listing.DELIST:
             self._listed[new.number] = self._latest[symbol] = new
         if old is not None and action == Listing.CHANGE:
-            new.is_booked = old.is_booked
+            new.is_booked, old.heir = old.is_booked, new.number
             for account in range(ACCOUNTS[0], ACCOUNTS[1] + 1):
                 self._positions[account, new.number] = self._positions.pop((account, old.number), (0, 0, 0, 0))
         if number != (old if action == Listing.DELIST and old else new).number:
@@ -152,8 +152,7 @@ class ListedInstruments(Checker):
 
     def _read(self, process: SimulatedProcess, entry: Entry, exchange: RecordedExchange) -> None:
         """Learn from the reports about the last batch, those of orders that ended before it first."""
-        *_, batch = exchange.journal.view.tables[-1].batches(entry.index - 1)
-        reports: list[ReportRecord] = [each for chunk in batch.reports for each in unpack_full_reports(chunk)]
+        reports = [each for each in last_reports(exchange, entry) if each.exec_type != ExecType.MOVEMENT]
         notices = max(size_of(exchange.engine.take_notices()) - ANSWER_HEADER_BYTES, 0) // REPORT_BYTES
         for report in reports[:notices]:
             self._learn(process, report)
@@ -167,11 +166,15 @@ class ListedInstruments(Checker):
         for _, instrument in begins:
             self._listed[instrument].is_booked = True
 
-    def _learn(self, process: SimulatedProcess, report: ReportRecord) -> None:
+    def _learn(self, process: SimulatedProcess, report: FullReport) -> None:
         exec_type, instrument, order_id = report.exec_type, report.instrument, report.order_id
         if exec_type in _REJECTIONS or not instrument:
             return
         listed = self._listed[instrument]
+        if exec_type == ExecType.TRADE_CANCEL:
+            if report.trade_id in self._booked_trades:
+                self._book(report, -1)
+            return
         if listed.is_delisted:
             self.broken(f"{process.id} reports {ExecType(exec_type).name} in a delisted instrument")
         if report.leaves_qty:
@@ -179,18 +182,29 @@ class ListedInstruments(Checker):
         else:
             self._open.pop(order_id, None)
         if exec_type == ExecType.TRADE and listed.is_booked:
-            place = report.account, instrument
-            self._book(place, report.side, report.last_qty * listed.lot, report.last_px * listed.tick)
+            self._booked_trades.add(report.trade_id)
+            self._book(report, 1)
 
-    def _book(self, place: tuple[int, int], side: int, quantity: int, price: int) -> None:
+    def _book(self, fill: FullReport, sign: int) -> None:
+        listed = self._listed[fill.instrument]
+        quantity, price = sign * fill.last_qty * listed.lot, fill.last_px * listed.tick
+        while listed.heir:
+            listed = self._listed[listed.heir]
+        place = fill.account, listed.number
         bought, bought_amount, sold, sold_amount = self._positions[place]
-        if side == Side.BUY:
+        if fill.side == Side.BUY:
             self._positions[place] = bought + quantity, bought_amount + quantity * price, sold, sold_amount
         else:
             self._positions[place] = bought, bought_amount, sold + quantity, sold_amount + quantity * price
 
 
-def _bookings(data: bytes, reports: list[ReportRecord]) -> list[tuple[int, int]]:
+def last_reports(exchange: RecordedExchange, entry: Entry) -> list[FullReport]:
+    """Those of the batch of an entry that the exchange has just executed."""
+    *_, batch = exchange.journal.view.tables[-1].batches(entry.index - 1)
+    return [each for chunk in batch.reports for each in unpack_full_reports(chunk)]
+
+
+def _bookings(data: bytes, reports: list[FullReport]) -> list[tuple[int, int]]:
     """At which of its commands a batch of rules begins to book positions, and in which instruments."""
     if batch_header(data).kind != KIND_RULES or any(report.reason == Reason.MALFORMED_BATCH for report in reports):
         return []

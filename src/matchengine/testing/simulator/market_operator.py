@@ -87,6 +87,7 @@ class TradedInstrument(NamedTuple):
 
     number: int
     price: int
+    has_assets: bool = False
 
 
 def price_in_ticks(price_decimals: int, tick_size: int) -> int:
@@ -130,8 +131,7 @@ def _relisting(chance: Chance, number: int, instruments: Sequence[TradedInstrume
     symbol, instrument = SYMBOLS[place], instruments[place].number
     is_delisting = turn % _DELISTINGS == _DELISTINGS - 1
     if step == 4:
-        cancel = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument).pack()
-        return _packed(_setting(Rule.PHASE, Phase.HALTED, instrument, number), cancel)
+        return halt(instrument, number)
     if step == 5:
         return _definition(symbol, Listing.DELIST if is_delisting else Listing.CHANGE, *_sizes(chance, 2 * turn))
     # It is also listed again if an earlier attempt was lost.
@@ -173,7 +173,7 @@ def _revocation(chance: Chance, number: int) -> bytes:
 def _rules(chance: Chance, number: int, instruments: Sequence[TradedInstrument]) -> bytes:
     """A phase, mostly that in which orders trade, and other rules or a limit of an account."""
     phase = Phase.CONTINUOUS if chance.happens(0.6) else chance.choice(tuple(Phase))
-    instrument, price = chance.choice(instruments)
+    instrument, price, _ = chance.choice(instruments)
     if chance.happens(0.6):
         rule, values = chance.choice((*_RULES, (Rule.LOW_PRICE, (0, price - 4))))
         drawn = rule, chance.choice(values)
@@ -202,6 +202,17 @@ def _by_price(rule: Rule, value: int, price: int) -> Sequence[tuple[Rule, int]]:
 def _notional(max_quantity: int, price: int) -> int:
     """A largest notional that orders of nearly the largest quantity keep only at the lower prices."""
     return max(max_quantity - 2, 0) * price
+
+
+def halt(instrument: int, number: int) -> bytes:
+    """The batch that halts an instrument and cancels its orders; ``number`` makes it differ from others."""
+    cancel = CommandRecord(CommandType.CANCEL_ALL, instrument=instrument).pack()
+    return _packed(_setting(Rule.PHASE, Phase.HALTED, instrument, number), cancel)
+
+
+def set_rules(rules: Sequence[tuple[Rule, int]], instrument: int, number: int) -> bytes:
+    """The batch that gives rules these values; ``number`` as above."""
+    return _packed(*(_setting(*each, instrument, number) for each in rules))
 
 
 def _limit(limit: Limit, value: int, instrument: int, account: int, number: int) -> bytes:

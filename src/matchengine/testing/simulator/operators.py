@@ -68,7 +68,9 @@ class Operator:
     def _raise_levels_soon(self, step: int) -> None:
         levels = self._cluster.library_levels
         if step < len(levels):
-            self._cluster.timeline.after(self._chance.skewed(0, _RAISED_US), self._raise_levels, levels[step], step)
+            # Money needs the newest level, and a run is short.
+            delay_us = 0 if self._cluster.has_money and not step else self._chance.skewed(0, _RAISED_US)
+            self._cluster.timeline.after(delay_us, self._raise_levels, levels[step], step)
 
     def _raise_levels(self, library: int, step: int) -> None:
         """Raise the cluster's feature levels, again and again until the leader has done so."""

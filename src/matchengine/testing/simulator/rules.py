@@ -34,6 +34,7 @@ from matchengine.testing.simulator.invariants import (
 )
 from matchengine.testing.simulator.journal_rules import KeptJournal
 from matchengine.testing.simulator.listing_rules import ListedInstruments
+from matchengine.testing.simulator.money_rules import ConservedMoney
 from matchengine.testing.simulator.node_rules import (
     BoundedMemory,
     ConfirmedReads,
@@ -469,5 +470,6 @@ RULES: Final[tuple[type[Checker], ...]] = (
     FollowedFeeds,
     GrantedAccounts,
     ListedInstruments,
+    ConservedMoney,
     KeptJournal,
 )

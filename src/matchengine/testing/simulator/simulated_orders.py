@@ -24,6 +24,7 @@ from matchengine.exchange.layout import (
     KIND_TEXT_ORDERS,
 )
 from matchengine.exchange.types import (
+    AttributeFlag,
     CommandType,
     OrderFlag,
     OrdType,
@@ -123,6 +124,16 @@ def _command(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[
         return CommandRecord(CommandType.CANCEL, account=client, orig_cl_ord_id=target).pack()
     if what < 0.9:
         return CommandRecord(CommandType.REDUCE, account=client, orig_cl_ord_id=target, quantity=quantity).pack()
+    if (first := instruments[0]).has_assets and chance.happens(0.2):
+        stop = Attributes(stop_price=first.price + chance.randrange(-_WIDTH, _WIDTH + 1))
+        return CommandRecord(
+            CommandType.REPLACE,
+            flags=OrderFlag.KEEP_PRICE,
+            account=client,
+            orig_cl_ord_id=target,
+            quantity=quantity,
+            attributes=stop,
+        ).pack()
     flags = chance.choice(_CHANGES)
     price = (
         0 if flags == OrderFlag.KEEP_PRICE else chance.choice(instruments).price + chance.randrange(-_WIDTH, _WIDTH + 1)
@@ -143,7 +154,7 @@ def _order(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[Tr
     """A new order, mostly a limit order without more to it, or an OCO pair."""
     side = Side.BUY if chance.happens(0.5) else Side.SELL
     up = 1 if side is Side.BUY else -1
-    instrument, usual = chance.choice(instruments)
+    instrument, usual, has_assets = chance.choice(instruments)
     limit = usual - up * chance.randrange(-2, _WIDTH)
     quantity = chance.randrange(1, 20)
 
@@ -162,6 +173,10 @@ def _order(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[Tr
             attributes=attributes,
         ).pack()
 
+    if has_assets and chance.happens(0.2):  # assets show that the level has these kinds
+        how, attributes = _newer_kind(chance, usual - up * chance.randrange(0, _WIDTH))
+        quantity *= usual if attributes.flags == AttributeFlag.BY_AMOUNT else 1
+        return new(how, attributes)
     kind = chance.random()
     if kind < 0.6:
         return new(_GTC)
@@ -174,6 +189,19 @@ def _order(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[Tr
         return new(_GTC, Attributes(peg=chance.choice(tuple(Peg))))
     how = chance.choice(_SPECIAL)
     return new(how, _fitting_attributes(chance, *how, stop), chance.choice(_FLAGS))
+
+
+def _newer_kind(chance: Chance, good_price: int) -> tuple[tuple[int, int], Attributes]:
+    """A take-profit order or a trailing stop that waits for ``good_price``, or a market order of the newer kinds."""
+    waiting = Attributes(stop_price=2, trail=Trail.TICKS, min_quantity=good_price, flags=AttributeFlag.ACTIVATION)
+    return chance.choice(
+        (
+            (_STOP, Attributes(stop_price=good_price, flags=AttributeFlag.TAKE_PROFIT)),
+            (_STOP, waiting),
+            ((OrdType.MARKET, TimeInForce.IOC), Attributes(flags=AttributeFlag.BY_AMOUNT)),
+            ((OrdType.MARKET, TimeInForce.DAY), Attributes()),
+        )
+    )
 
 
 def _fitting_attributes(chance: Chance, ord_type: OrdType, time_in_force: TimeInForce, stop: int) -> Attributes:

@@ -55,13 +55,14 @@ class Workload(Protocol):
 class BookView(NamedTuple):
     """What clients read: the latest instrument of each symbol, and the best levels of one of them.
 
-    Operators also see which traders may not act for all accounts.
+    Operators also see which traders may not act for all accounts.  ``with_assets`` are numbers of instruments.
     """
 
     instruments: Sequence[Instrument]
     waiting: Sequence[str]
     bids: Sequence[Level]
     asks: Sequence[Level]
+    with_assets: Sequence[int] = ()
 
 
 #: The instruments as those know them who have read nothing yet.
@@ -90,7 +91,9 @@ class ExchangeWorkload:
             _FIRST
             if known is None
             else [
-                TradedInstrument(each.number, price_in_ticks(each.price_decimals, each.tick_size))
+                TradedInstrument(
+                    each.number, price_in_ticks(each.price_decimals, each.tick_size), each.number in known.with_assets
+                )
                 for each in known.instruments
             ]
         )
@@ -105,4 +108,5 @@ class ExchangeWorkload:
         if len(instruments) < len(SYMBOLS):
             return None
         waiting = [trader for trader in TRADERS if engine.level > 1 and not engine.grants.covers(trader, *ACCOUNTS)]
-        return BookView(instruments, waiting, *engine.depth(instruments[query].number, 5))
+        with_assets = [each.number for each in instruments if engine.instrument_assets(each.number)]
+        return BookView(instruments, waiting, *engine.depth(instruments[query].number, 5), with_assets)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from matchengine.testing.simulator.back_office import BackOffice
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.journal_copying import JournalCopying
@@ -24,3 +25,5 @@ class World(Cluster):
         self.clients += [
             SimulatedClient(self, self.checkers, self.network, number) for number in range(1, self.client_count + 1)
         ]
+        if self.has_money:
+            self.clients.append(BackOffice(self))

@@ -1,0 +1,62 @@
+"""Bugs in holds, settlement and funding, most of them of kinds that other exchanges have shipped.
+
+All nodes have the bug, and so has the machine that they are compared with: only the rule of money can find it.
+"""
+
+from __future__ import annotations
+
+from planting import Planted, edited, like, replaced, several, steady
+
+from matchengine.exchange import matching_engine
+from matchengine.exchange.busts import Busts, _opposites
+from matchengine.exchange.funding import Funding
+from matchengine.exchange.reference.command_flow import CommandFlow
+from matchengine.exchange.reference.funds import Funds, hold_per_lot, own_hold
+from matchengine.exchange.reference.matching import Matching
+from matchengine.exchange.reference.state import State
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS
+from matchengine.replication.raft.settings import FAST
+from matchengine.testing.simulator.timeline import MS
+
+funded = like(
+    steady, library_levels=(GROUPED_COMMANDS,), has_money=True, client_count=4, sleeps=False, timing=FAST,
+    disk_latency=(60, 3 * MS), learners=0, burst=4,
+)  # fmt: skip
+
+
+def bug(name, function, changes, seed=0):
+    plant = several(replaced(matching_engine, "IS_COMPILED", False), edited(function, changes))
+    return Planted(name, "", "money", plant, (), nodes=1, steps=1200, habits=funded, seed=seed)
+
+
+MONEY = (
+    # --- holds ---
+    bug("a buy holds its quantity, not its notional", own_hold,
+        {"hold_per_lot(assets, order.price or order.hold_price)": "assets.quote_per_amount"}),
+    bug("a stop buy without a limit holds nothing", own_hold, {" or order.hold_price": ""}),
+    bug("the fee of a hold is rounded down", hold_per_lot,
+        {"fee_of(notional, assets.max_fee)": "-fee_of(-notional, assets.max_fee)"}),
+    bug("a hold overwrites what is locked", Funds.hold,
+        {"balance.locked += needed - before": "balance.free += balance.locked - before; balance.locked = needed"}),
+    bug("OCO legs hold the sum of their holds", Funds.hold,
+        {"max(needed, own_hold(assets, leg))": "needed + own_hold(assets, leg)"}),
+    bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
+    bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
+    bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=1),
+    # --- settlement ---
+    bug("a buyer pays its limit, not the price of the trade", Funds.settle,
+        {"(quote, base) if": "(quote // price * (order.price or price), base) if"}),
+    bug("the fee account gets a fee that nobody has paid", Funds.settle,
+        {"self.post(order.account, fee_asset, -fee)": "pass"}),
+    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}),
+    bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}),
+    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}),
+    # --- funding ---
+    bug("the last number is paid again", Funding.execute,
+        {"0 < request.number < expected": "0 < request.number < expected - 1",
+         "request = replace(request, number=expected)": "expected = request.number"}),
+    bug("a voided withdrawal releases half", Funding._move,
+        {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}),
+    bug("a refusal does not use its number up", Funding.execute,
+        {"if not reason:": "self.next_numbers[request.source] -= bool(reason)\n    if not reason:"}, seed=2),
+)  # fmt: skip
