@@ -60,7 +60,7 @@ def options(rule: str, engine: BackendName, seed: int, directory: Path) -> Optio
             0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least, with_programs=False
         )
     if not rule:
-        least = Least(faults=12, answers=ANSWERS, books=2, kinds=FOR_THE_RECORD)
+        least = Least(faults=12, answers=ANSWERS, books=2, kinds=FOR_THE_RECORD, busts=1)
         lanes = tuple(hurried(lane, seed) for lane in LANES)
         return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=lanes, least=least)
     broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), directory, lanes=FEARED, recovery_s=10, catch_up_s=0)

@@ -53,6 +53,7 @@ def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
     assert sum(route.startswith("query at ") for route in executions["equal"]) >= 3
     assert {"feed", "FIX session", "FIX trade capture", "REST", "Parquet"} <= set(executions["equal"])
     assert "PostgreSQL" in executions["equal" if find_server() else "not_compared"]
+    assert all(report["money"].values())
     assert list(tmp_path.iterdir()) == []
 
 

@@ -21,7 +21,7 @@ from matchengine.tools.chaos.call_history import (
 )
 
 
-class Balance(msgspec.Struct, frozen=True):
+class Conservation(msgspec.Struct, frozen=True):
     """The result of the comparison.
 
     ``lost``: acknowledged, but missing in the exchange.  ``doubled``: in the exchange, but not acknowledged.
@@ -57,7 +57,7 @@ class _Order(msgspec.Struct):
 
 def balance(
     records: Sequence[Record], open_orders: Iterable[OrderLeft], next_order_id: int, next_trade_id: int
-) -> Balance:
+) -> Conservation:
     """Add up all acknowledged batches.
 
     ``open_orders`` are those of all accounts in the end, and the ids are those of the next order and trade.
@@ -149,14 +149,14 @@ class _Ledger:
 
     # --- judging ---------------------------------------------------------------------------
 
-    def judge(self, open_orders: Iterable[OrderLeft], next_order_id: int, next_trade_id: int) -> Balance:
+    def judge(self, open_orders: Iterable[OrderLeft], next_order_id: int, next_trade_id: int) -> Conservation:
         """Compare the sums with the final state of the exchange."""
         self._check_numbers(next_order_id, next_trade_id)
         self._check_orders()
         self._check_trades()
         self._check_open(open_orders)
         words = Counter(problem.partition(":")[0] for problem in self._problems)
-        return Balance(
+        return Conservation(
             len(self._orders),
             len(self._trades),
             self._sums[Side.BUY],

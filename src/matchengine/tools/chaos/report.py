@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from matchengine.testing.linearizability import Verdict
-from matchengine.tools.chaos.balance import Balance
+from matchengine.tools.chaos.balance import Conservation
 from matchengine.tools.chaos.gauges import Series
 
 _MIB = 1024 * 1024
@@ -67,6 +67,28 @@ class GrantCounts(msgspec.Struct, frozen=True):
     refused: int
 
 
+class MoneyCounts(msgspec.Struct, frozen=True):
+    """Executed instructions of funding, answers to those that were sent again, busts, and fills that moved assets.
+
+    ``balances`` were compared with what these leave, and the audit has confirmed ``movements``: both are 0 if an
+    earlier check has failed.
+    """
+
+    instructions: int = 0
+    repeats: int = 0
+    busts: int = 0
+    fills: int = 0
+    balances: int = 0
+    movements: int = 0
+
+    def line(self) -> str:
+        """As text."""
+        return (
+            f"money: {self.instructions:,} instructions, {self.repeats:,} repeats, {self.busts:,} busts, "
+            f"{self.fills:,} fills; {self.balances} balances compared, {self.movements:,} movements audited"
+        )
+
+
 class ChaosReport(msgspec.Struct, frozen=True):
     """The results of a run; ``problems`` lists failures that no fault explains.
 
@@ -83,7 +105,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
     operations: OperationCounts
     faults: dict[str, int]
     full_disk_stops: int
-    balance: Balance | None
+    balance: Conservation | None
     linearizability: Linearizability
     feeds: FeedCounts
     grants: GrantCounts
@@ -97,6 +119,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
     disk: dict[str, Series]
     problems: tuple[str, ...]
     executions: ExecutionCounts = ExecutionCounts()
+    money: MoneyCounts = MoneyCounts()
 
     @property
     def good(self) -> bool:
@@ -119,6 +142,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
             f"linearizable: {order.verdict} ({order.instruments} instruments, {order.steps:,} steps)",
             f"followed: {feeds.books} books, {feeds.trades:,} trades, {feeds.reports:,} reports, {feeds.gaps} gaps",
             *self.executions.lines(),
+            self.money.line(),
             f"revoked: {self.grants.revocations} accounts, for which {self.grants.refused:,} calls were refused",
             f"state hashes agree: {'yes' if self.hashes_agree else 'no'}",
             f"longest time without progress: {self.longest_gap_s:.1f} s, from {self.longest_gap_at_s:.0f} s on",
@@ -135,7 +159,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
         return "\n".join(lines)
 
 
-def _sums(balance: Balance | None) -> list[str]:
+def _sums(balance: Conservation | None) -> list[str]:
     if balance is None:
         return []
     return [

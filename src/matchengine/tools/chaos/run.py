@@ -15,9 +15,12 @@ import msgspec
 
 from matchengine.cluster.directories import work_directory
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.types import ExecType
+from matchengine.exchange.types import ExecType, Limit
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.member_status import probe_cluster
 from matchengine.testing.linearizability import Verdict
+from matchengine.tools.audit.run import Audit
+from matchengine.tools.audit.sources import of_cluster
 from matchengine.tools.chaos.balance import balance
 from matchengine.tools.chaos.call_history import (
     LOT_SIZE,
@@ -33,6 +36,7 @@ from matchengine.tools.chaos.call_history import (
 )
 from matchengine.tools.chaos.executions import misfit_of, misfits_of_feeds, told
 from matchengine.tools.chaos.fault_injector import FaultInjector
+from matchengine.tools.chaos.funder import Funder, expected_balances, misfits_of_balances
 from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
 from matchengine.tools.chaos.judge import EarlyChecks, Finding, judge
@@ -46,13 +50,16 @@ from matchengine.tools.chaos.report import (
     FeedCounts,
     GrantCounts,
     Linearizability,
+    MoneyCounts,
     OperationCounts,
 )
 from matchengine.tools.chaos.routes import Routes
 from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, query_order
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+from matchengine.venue.journal_repair import UNREAD_BYTES
 
 _START_S: Final = 120.0
 _SPARE_PLACES: Final = 1
@@ -78,12 +85,13 @@ class _EndState(msgspec.Struct, frozen=True):
 
 
 class Least(msgspec.Struct, frozen=True):
-    """What a run must contain: faults, acknowledged batches, instruments whose books were followed, kinds of faults."""
+    """What a run must contain: faults, acknowledged batches, followed books, kinds of faults, busts."""
 
     faults: int = 0
     answers: int = 0
     books: int = 0
     kinds: frozenset[FaultKind] = frozenset()
+    busts: int = 0
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -190,6 +198,9 @@ class _Run:
         self._subscribers = ChaosSubscribers(
             cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.operator
         )
+        self._funder = Funder(
+            cluster.addresses, accounts, self._may_bust, Random(f"{options.seed}/funder"), certificates.operator
+        )
         self._routes = Routes(cluster, accounts, self._market, directory, certificates.operator)
         self._faults = FaultInjector(
             cluster, network, self._traders, self._subscribers, self._routes.programs, self._progress, self._say
@@ -213,6 +224,18 @@ class _Run:
             self._certificates.trader(number),
             self._certificates.operator,
         )
+
+    def _may_bust(self) -> list[int]:
+        """Recent trades in which no limit can depend on the positions that a bust changes: the model has no busts."""
+        limited = {
+            symbol
+            for symbol in self._market.listed[-3 * _INSTRUMENTS_AT_ONCE :]
+            for record in self._history.by_symbol.get(symbol, ())
+            if isinstance(call := record.operation.call, Setting) and call.name is Limit.MAX_POSITION
+        }
+        # The operator sets limits only in instruments that are traded.
+        retired = {*self._market.listed[-3 * _INSTRUMENTS_AT_ONCE :]} - {*self._market.symbols} - limited
+        return [fill.trade_id for fill in self._subscribers.settled() if fill.symbol in retired]
 
     async def run(self) -> ChaosReport:
         clients: list[asyncio.Task[None]] = []
@@ -243,6 +266,7 @@ class _Run:
         await _cancel(following)
         records = list(self._history.records())
         executions = await self._compare_routes(records, end, findings.values())
+        money = await self._compare_balances(are_feeds_right=executions.equal.get("feed", False))
         await self._cluster.stop()
         sums = balance(records, end.open_orders, end.next_order_id, end.next_trade_id) if end else None
         options = self._options
@@ -274,9 +298,11 @@ class _Run:
                 *self._subscribers.problems(),
                 *self._routes.problems(),
                 *self._grants.problems(records),
+                *self._funder.problems,
                 *self._gauges.growth(),
             ),
             executions,
+            money,
         )
 
     async def _until_the_end(self) -> _EndState:
@@ -294,12 +320,14 @@ class _Run:
         """Trade under faults; returns the seconds that the cluster took to recover after the last fault."""
         self._progress.begin()
         await self._grants.grant_all()
+        await self._funder.fund_all()
         closing = asyncio.Event()
         helpers = [
             asyncio.create_task(self._gauges.run(self._progress.sample)),
             asyncio.create_task(self._market.run()),
             asyncio.create_task(self._operator.run()),
             asyncio.create_task(self._grants.run()),
+            asyncio.create_task(self._funder.run()),
             asyncio.create_task(self._routes.poll()),
             asyncio.create_task(self._report_progress()),
         ]
@@ -350,6 +378,7 @@ class _Run:
             sum(self._faults.done.values()) >= least.faults
             and self._progress.acknowledged >= least.answers
             and self._subscribers.counts()[0] >= least.books
+            and len(self._funder.busted) >= least.busts
             and least.kinds <= self._faults.done.keys()
         )
 
@@ -468,6 +497,41 @@ class _Run:
         if any(finding.verdict is Verdict.UNKNOWN for finding in findings):
             return ExecutionCounts(*counts, equal, {"feed": "the model's search is undecided", **self._routes.absent})
         return ExecutionCounts(*counts, {"feed": True, **equal}, self._routes.absent)
+
+    async def _compare_balances(self, *, are_feeds_right: bool) -> MoneyCounts:
+        """Cancel all orders, and compare the balances with what the funder and the subscribers were told."""
+        funder, fills, compared = self._funder, self._subscribers.settled(), (0, 0)
+        if are_feeds_right:
+            self._say("comparing the balances, and auditing a journal")
+            try:
+                await self._cluster.until("the funder has all answers", funder.finish, self._options.recovery_s)
+                balances, movements = await self._balances_without_orders(), await self._audit()
+            except MatchEngineError as error:
+                self._faults.problems.append(f"the money could not be checked: {error}")
+            else:
+                right = expected_balances(funder.executed(), [f for f in fills if f.trade_id not in funder.busted])
+                self._faults.problems += misfits_of_balances(right, balances)
+                compared = len(balances), movements
+        return MoneyCounts(len(funder.executed()), funder.repeats, len(funder.busted), len(fills), *compared)
+
+    async def _balances_without_orders(self) -> list[pb.Balance]:
+        addresses, tls, timeout_s = self._cluster_addresses(), self._certificates.operator, self._options.recovery_s
+        async with ExchangeClient(addresses, name="closing", timeout_s=timeout_s, tls=tls) as client:
+            for symbol in self._market.listed:
+                await client.set_rules(symbol, phase=pb.PHASE_HALTED, cancel_orders=True)
+        async with ExchangeReader(addresses, timeout_s=timeout_s, tls=tls) as reader:
+            return [each async for each in reader.all_balances()]
+
+    async def _audit(self) -> int:
+        """Execute a node's journal again; returns the number of movements that add up."""
+        async with contextlib.AsyncExitStack() as stack:
+            channels = Channels(self._certificates.operator, UNREAD_BYTES)
+            stack.push_async_callback(channels.close)
+            audit = Audit(await of_cluster(self._cluster_addresses(), channels))
+            await audit.run()
+        if audit.findings.has_fault:
+            self._faults.problems.append(f"audit: {audit.findings.broken_invariant or audit.findings.difference}")
+        return audit.findings.movements
 
     def _operations(self, records: Sequence[Record]) -> OperationCounts:
         writes = [record for record in records if isinstance(record.operation.call, Submit | Setting)]

@@ -32,6 +32,8 @@ class _Reports:
     def __init__(self) -> None:
         self.seen: list[tuple[str, SeenReport]] = []
         self.executions: list[SeenFill] = []
+        #: The fills in instruments with assets.
+        self.settled: list[pb.Report] = []
         self.sequence = 0
         #: What is wrong with their positions.
         self.problems: list[str] = []
@@ -40,18 +42,24 @@ class _Reports:
 
     def add(self, report: pb.Report) -> None:
         """Take the next report."""
+        self.sequence = report.sequence
+        if report.exec_type == chr(ExecType.MOVEMENT):
+            return
+        is_bust = report.exec_type == chr(ExecType.TRADE_CANCEL)
         if report.position:
-            traded = quantity_of(report.last_qty) * (1 if report.side == pb.SIDE_BUY else -1)
+            traded = quantity_of(report.last_qty) * (1 if (report.side == pb.SIDE_BUY) != is_bust else -1)
             position = int(report.position)
             before = self._positions.get(report.symbol, position - traded)
             if before + traded != position:
                 holder = f"account {report.account} has {position} of {report.symbol}"
                 self.problems.append(f"{holder} after it had {before} and traded {traded}")
             self._positions[report.symbol] = position
-        self.seen.append((report.symbol, row_of(report)))
-        self.sequence = report.sequence
+        if not is_bust:
+            self.seen.append((report.symbol, row_of(report)))
         if report.exec_type == chr(ExecType.TRADE):
             self.executions.append(SeenFill.of(report))
+            if report.fee_asset:
+                self.settled.append(report)
 
 
 class ChaosSubscribers:
@@ -157,6 +165,10 @@ class ChaosSubscribers:
     def executions(self) -> FillsByAccount:
         """Those in the reports of each account."""
         return {account: reports.executions for account, reports in self._reports.items()}
+
+    def settled(self) -> list[pb.Report]:
+        """The fills of all accounts in instruments with assets."""
+        return [fill for reports in self._reports.values() for fill in reports.settled]
 
     def problems(self) -> Iterator[str]:
         """Refusals, gaps, and positions that do not follow from the trades."""

@@ -7,6 +7,7 @@ import contextlib
 import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from itertools import zip_longest
 from random import Random
 from typing import Any, Final
 
@@ -49,6 +50,15 @@ from matchengine.tools.chaos.grants import GrantChanges, is_refused
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
+#: The assets of all instruments that have some, with their decimals.
+BASE: Final = "COIN"
+QUOTE: Final = "CASH"
+ASSETS: Final = {BASE: 8, QUOTE: 4}
+FEE_ACCOUNT: Final = 0
+
+_TAKER_FEE: Final = 730
+#: Of the instruments of a round: how fees are paid, and the maker's rate.  Those behind them have no assets.
+_FEES: Final = (("quote", 210), ("received", 210), ("quote", -110))
 _TIMEOUT_S: Final = 3.0
 _READ_S: Final = 5.0
 _OPEN_S: Final = 5.0
@@ -134,11 +144,17 @@ class ChaosMarket:
     async def _next_round(self, client: ExchangeClient) -> None:
         first = len(self.listed) // self._at_once * self._at_once
         symbols = tuple(f"I{first + number}" for number in range(self._at_once))
-        for symbol in symbols:
+        for symbol, fees in zip_longest(symbols, _FEES[: len(symbols)]):
             if symbol not in self.listed:
                 # The instrument may exist already if an earlier attempt had an unknown outcome.
                 await client.add_instrument(symbol, TICK_SIZE, LOT_SIZE)
                 await client.set_rules(symbol, positions=True)
+                if fees is not None:
+                    mode, maker_fee = fees
+                    await client.set_assets(
+                        symbol, BASE, QUOTE, fee_account=FEE_ACCOUNT, fee_mode=mode, max_fee=_TAKER_FEE
+                    )
+                    await client.set_rules(symbol, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
                 self.listed.append(symbol)
         self.symbols = symbols
 
