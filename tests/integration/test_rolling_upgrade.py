@@ -30,6 +30,7 @@ from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 
@@ -242,6 +243,16 @@ async def gateways_have_sessions(_cluster, channel):
         await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
 
 
+async def assets_are_added(cluster, _channel):
+    """Before, the request is refused with the level that it needs."""
+    async with ExchangeClient(cluster.addresses) as client:
+        try:
+            await client.add_asset("USD", 2)
+        except RefusedError as error:
+            return "needs feature level 0.7" not in str(error)
+    return True
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -261,6 +272,7 @@ FEATURES = [
     Feature("bands are static", Levels(0, 6), bands_are_static),
     Feature("market orders have amounts", Levels(0, 6), market_orders_have_amounts),
     Feature("traders of gateways need grants", Levels(0, 7), traders_of_gateways_need_grants),
+    Feature("assets are added", Levels(0, 7), assets_are_added),
 ]
 
 
@@ -319,10 +331,10 @@ class Trader:
         self._stopped = True
         self._going.set()
 
-    def assert_each_order_once(self):
+    def assert_each_order_once(self, orders_before=0):
         """The exchange numbers orders without gaps, so a lost or doubled one would shift all that follow."""
         accepted = [report.order_id for report in self.reports if report.exec_type == "0"]
-        assert accepted == list(range(1, self.orders + 1))
+        assert accepted == list(range(orders_before + 1, orders_before + self.orders + 1))
         trades = sum(report.exec_type == "F" for report in self.reports)
         assert trades == 2 * (self.orders // 3)
 
@@ -417,6 +429,66 @@ async def journey(cluster, trader, before, *, leader_first):
     await raised(cluster, trader, before)
 
 
+# --- an instrument in which nothing happens during the upgrade -------------------------------
+
+BUYER, SELLER, FEES = 2, 3, 4
+#: Account, side, quantity, price and terms; the first two trade.
+STANDING = [
+    (SELLER, SELL, "10", "10.01", {"display_quantity": "3"}),
+    (BUYER, BUY, "4", "10.01", {}),
+    (SELLER, SELL, "5", "10.01", {}),
+    (BUYER, BUY, "7", "9.90", {"time_in_force": pb.TIME_IN_FORCE_GTD, "expire_time": 2**62}),
+    (BUYER, BUY, "7", "10.60", {"stop_price": "10.50", "partner": 4}),
+    (BUYER, BUY, "2", "9.80", {"peg": pb.PEG_PRIMARY, "floating": True}),
+    (SELLER, SELL, "6", "9.00", {"trail": "0.55%"}),
+]
+
+
+async def stand(cluster):
+    """Leave positions with fees, and open orders of many kinds."""
+    async with ExchangeClient(cluster.addresses) as client:
+        await client.add_instrument("WIDGET", "0.01", "1")
+        await client.set_rules("WIDGET", positions=True, maker_fee=200, taker_fee=500)
+        for number, (client.account, *order, terms) in enumerate(STANDING, 1):
+            accepted, *_ = await client.new_order("WIDGET", *order, cl_ord_id=number, **terms)
+            assert accepted.exec_type == "0", accepted
+
+
+async def standing(addresses):
+    """The book, the positions and the open orders, without what depends on when and where they are read."""
+    async with ExchangeReader(addresses) as reader:
+        depth = await reader.depth("WIDGET")
+        found = [*depth.bids, *depth.asks, depth.sequence]
+        for owner in map(reader.for_account, (BUYER, SELLER)):
+            found += (await owner.account_status()).positions
+            for order in await owner.open_orders():
+                for field in ("index", "known_since", "last_report"):
+                    order.ClearField(field)
+                found.append(order)
+    return found
+
+
+async def given_money(cluster):
+    """The instrument gets assets once its orders are gone, and its positions go on."""
+    async with ExchangeClient(cluster.addresses) as client, ExchangeReader(cluster.addresses, account=BUYER) as reader:
+        await client.add_asset("WIDGET", 0)
+        with pytest.raises(RefusedError, match="ORDERS_ARE_OPEN"):
+            await client.set_assets("WIDGET", "WIDGET", "USD", fee_account=FEES, max_fee=500)
+        await client.set_rules("WIDGET", cancel_orders=True)
+        await client.set_assets("WIDGET", "WIDGET", "USD", fee_account=FEES, max_fee=500)
+        await client.fund([fundings.deposit(BUYER, "USD", "2000"), fundings.deposit(SELLER, "WIDGET", "40")])
+        for client.account, *order in (SELLER, SELL, "40", "9.90"), (BUYER, BUY, "100", "10.00"):
+            await client.new_order("WIDGET", *order, cl_ord_id=100)
+        assert {(each.account, each.asset, each.free, each.locked) async for each in reader.all_balances()} == {
+            (BUYER, "USD", "1003.20", "600.60"),
+            (BUYER, "WIDGET", "40", "0"),
+            (SELLER, "USD", "395.92", "0.00"),
+            (FEES, "USD", "0.28", "0.00"),
+        }
+        assert [position.quantity for position in (await reader.account_status()).positions] == ["44"]
+    assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
+
+
 async def shut_out(cluster, old_program, before):
     """The older version is not added, and stops where it could not be asked: as a new member, and on its directory."""
     # Programs from before feature levels know envelopes of version 1 only.
@@ -461,18 +533,25 @@ async def shut_out(cluster, old_program, before):
     ],
 )
 def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, request, older, before, order):
-    old_program = request.getfixturevalue(older)
+    old_program, is_release = request.getfixturevalue(older), older == "machine_level_6_program"
 
     async def scenario():
         cluster = Fleet(3, tmp_path, old_program)
         try:
             client = await founded(cluster)
+            if is_release:
+                await stand(cluster)
+                stood = await standing(cluster.addresses)
             trader = Trader(client)
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(trader.run())
                 await journey(cluster, trader, before, leader_first=order == "leader first")
                 trader.stop()
-            trader.assert_each_order_once()
+            trader.assert_each_order_once(len(STANDING) * is_release)
+            if is_release:
+                for address in cluster.addresses:
+                    assert await standing([address]) == stood
+                await given_money(cluster)
             if order == "leader last":
                 await shut_out(cluster, old_program, before)
             await client.close()
