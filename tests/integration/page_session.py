@@ -65,7 +65,8 @@ class PageSession:
             text = self.with_real_addresses(block.text)
             if block.language == "python":
                 (self.directory / f"{number}.py").write_text(text)
-                text = f"in_a_terminal . {sys.executable} {number}.py\n"
+                # A program whose output is shown ends; another may run until Ctrl-C.
+                text = f"{'' if block.output else 'in_a_terminal . '}{sys.executable} {number}.py\n"
             parts.append(f"{{\n{text}}} </dev/null >>{number}.out 2>>{number}.err\necho {number}\n")
         return "".join([*parts, self.with_real_addresses(self.last), "read -r || true\n"])
 
