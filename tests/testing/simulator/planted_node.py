@@ -78,7 +78,7 @@ NODE = (
             (F.SUCCESSION,), habits=steady_short, seed=4),
     Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
             edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
-            habits=steady_tiny, seed=20),
+            habits=steady_tiny, seed=23),
     Planted("a snapshot has the term of the first entry of its last batch", "", "durability",
             edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), habits=steady_short,
             seed=10),
@@ -192,7 +192,7 @@ NODE = (
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
             around(SessionDriver, "end", go_on_in_a_new_session),
-            (F.PARTITION,), habits=like(hasty, session_idle_us=SECOND, think_us=60 * MS), seed=3),
+            (F.PARTITION,), habits=like(hasty, session_idle_us=SECOND, think_us=60 * MS), seed=5),
     Planted("a client acknowledges what it has only sent", "", "progress",
             edited(CommandQueue.stream_ended, {
                 "self._written = 0": "self.acknowledged += self._written\n    self._written = 0"}),
