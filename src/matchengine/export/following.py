@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Final
 
 import msgspec
@@ -105,4 +105,11 @@ async def index_behind(reader: ExchangeReader, position: ExportPosition) -> int:
     except GapError:
         statuses = (await reader.journal_status()).values()
         return max(0, min(position.index, *(status.complete_after - 1 for status in statuses)))
-    return page.reports[0].index - 1 if page.reports else end
+    if not page.reports:
+        return end
+    index = page.reports[0].index - 1
+    # That report may have a wrong time from before a repair, and be exported like the earlier ones that follow it.
+    with suppress(GapError):
+        page = await reader.past_reports(all_accounts=True, until=position.time + 1, newest=True, limit=1)
+        return max([index, *(report.index for report in page.reports if report.index <= position.index)])
+    return index

@@ -9,6 +9,7 @@ import pytest
 
 import memory_backend
 from matchengine.errors import RefusedError
+from matchengine.export.following import ExportPosition, index_behind
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
@@ -92,6 +93,19 @@ async def test_time_that_is_ahead_is_shown_and_repaired_and_the_leader_plans_aga
         while not instants:
             instants = (await reader.calendars("X")).calendars[0].instants
         assert instants[0].time <= time.time_ns() + 24 * HOUR
+
+
+async def test_an_export_does_not_go_back_to_reports_with_a_wrong_time(venue):
+    async with venue() as (client, reader, node):
+        node.ahead = HOUR
+        await client.new_order("ACME", BUY, "1", "1", cl_ord_id=1)
+        node.ahead = 0
+        await client.repair_time()
+        await client.new_order("ACME", BUY, "1", "1", cl_ord_id=2)
+        await client.new_order("ACME", BUY, "1", "1", cl_ord_id=3)
+        _, exported, following = (await reader.past_reports()).reports
+        position = ExportPosition("lost", exported.index, exported.exchange_time)
+        assert exported.index <= await index_behind(reader, position) < following.index
 
 
 async def test_an_older_level_is_named(venue):
