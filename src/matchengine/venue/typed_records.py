@@ -216,7 +216,9 @@ def full_row(report: FullReport, instrument: Instrument | None, assets: Assets =
         row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
     if report.exec_type == _ALL_CANCELED:
         row.canceled_orders = report.cum_qty
-    elif instrument is not None and report.exec_type != _MOVEMENT:
+    elif report.exec_type == _MOVEMENT:
+        row.ord_status = ""
+    elif instrument is not None:
         _add_amounts(row, report, instrument)
         if report.attributes is not None:
             _add_attributes(row, report.attributes, instrument)

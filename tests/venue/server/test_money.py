@@ -157,12 +157,25 @@ async def test_the_feed_has_every_change_of_a_balance_and_only_orders_are_tracke
         assert deposit.change == pb.BalanceChange(
             kind=pb.CHANGE_KIND_DEPOSIT, amount="2000.00", source="auto", number=1
         )
+        assert deposit.ord_status == transfer.ord_status == ""
         assert held(fill.balances) == {"USD": ("1003.20", "600.60"), "ACME": ("40", "0")}
         assert (bust.trade_id, bust.fee, held(bust.balances)["USD"]) == (1, "-0.20", ("1399.40", "600.60"))
         assert (transfer.change.amount, transfer.change.other_account) == ("-0.50", SELLER)
         assert held(cancel.balances) == {"USD": ("1999.50", "0.00")}
         assert (await reader.order(cl_ord_id="first")).last_report == cancel
         assert list((await reader.past_orders(cl_ord_id=cancel.cl_ord_id)).reports) == [cancel]
+
+
+async def test_a_feed_that_goes_on_before_a_bust_begins_with_the_position_of_then(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        readers = {"40": reader, "-40": reader.for_account(SELLER)}
+        sequences = {position: await each.last_report() for position, each in readers.items()}
+        await buyer.bust(1)
+        await seller.new_order("ACME", SELL, "5", "10.00", cl_ord_id=2)
+        for position, each in readers.items():
+            (batch,) = await first(each.report_batches(after=sequences[position]), 1)
+            assert [standing.quantity for standing in batch.positions] == [position]
 
 
 async def test_a_bust_needs_a_trade_and_its_funds(venue):
@@ -222,6 +235,13 @@ async def test_a_withdrawal_is_locked_until_it_is_posted_or_voided(venue):
         assert (status.totals, status.open_withdrawals) == ({"USD": "1900.00", "ACME": "100"}, 0)
         (supply,) = (each for each in node.metrics if each.name == "asset_supply")
         assert supply.read() == {"USD": 1900, "ACME": 100}
+
+
+async def test_an_invalid_instruction_does_not_hide_the_refusals_before_it(venue, monkeypatch):
+    monkeypatch.setattr("matchengine.venue.client.exchange.MAX_FUNDINGS", 1)
+    async with venue() as (_, client, _, _):
+        with pytest.raises(RefusedError, match=r"amount: 'x' .* except for INSUFFICIENT_FUNDS: account 7 needs"):
+            await client.fund([fundings.withdraw(7, "USD", "1"), fundings.deposit(7, "USD", "x")])
 
 
 async def test_many_accounts_are_funded_in_one_call_and_read_in_pages(venue, monkeypatch):

@@ -558,7 +558,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             except RefusedError as error:
                 if not start:
                     raise
-                raise type(error)(f"{error} (counted from {start}; those before were executed)") from None
+                before = "those before were executed"
+                if any(each.reason for each in outcomes):
+                    before += f", except for {FundingError(outcomes)}"
+                raise type(error)(f"{error} (counted from {start}; {before})") from None
         if any(each.reason for each in outcomes):
             raise FundingError(outcomes)
         return outcomes

@@ -6,6 +6,8 @@ the sequence that the engine had before the call, which is above the subscriber'
 
 from __future__ import annotations
 
+from heapq import merge
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from matchengine.exchange.full_reports import unpack_full_reports
@@ -57,12 +59,16 @@ def earlier_positions(view: JournalView, account: int, sequence: int, last: int,
         step = cursors.reports_after(view, account, sequence, _STEP_BYTES)
         if step is None or not step.records or step.previous != sequence:
             return None
-        fills = loops.select(step.records, Match(key=account, exec_type=ExecType.TRADE, instruments=bytes(wanted)))
-        # The first booked fill in an instrument tells what was held before it.
-        for fill in unpack_full_reports(fills):
-            if wanted[fill.instrument] and fill.position is not None:
-                found[fill.instrument] = fill.position - (fill.last_qty if fill.side == Side.BUY else -fill.last_qty)
-                wanted[fill.instrument] = 0
+        fills, busts = (
+            unpack_full_reports(loops.select(step.records, Match(key=account, exec_type=it, instruments=bytes(wanted))))
+            for it in (ExecType.TRADE, ExecType.TRADE_CANCEL)
+        )
+        # The first booked fill or bust in an instrument tells what was held before it.
+        for report in merge(fills, busts, key=attrgetter("sequence")):
+            if wanted[report.instrument] and report.position is not None:
+                has_added = (report.side == Side.BUY) == (report.exec_type == ExecType.TRADE)
+                found[report.instrument] = report.position - (report.last_qty if has_added else -report.last_qty)
+                wanted[report.instrument] = 0
                 if 1 not in wanted:
                     return found
         if (sequence := step.sequence) >= last:
