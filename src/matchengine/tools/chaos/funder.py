@@ -123,7 +123,7 @@ class Funder:
         else:
             end = chance.choice((fundings.post_withdrawal, fundings.void_withdrawal))
             self._outbox.append(end(_SOURCE, self._open_withdrawals.pop(0)))
-        if chance.random() < 0.2 and (trades := self._may_bust()):
+        if (chance.random() < 0.2 or not self.busted) and (trades := self._may_bust()):
             self._unanswered_busts.add(chance.choice(trades))
 
     async def _send(self, client: ExchangeClient) -> None:

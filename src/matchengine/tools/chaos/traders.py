@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from itertools import zip_longest
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -58,7 +58,11 @@ FEE_ACCOUNT: Final = 0
 
 _TAKER_FEE: Final = 730
 #: Of the instruments of a round: how fees are paid, and the maker's rate.  Those behind them have no assets.
-_FEES: Final = (("quote", 210), ("received", 210), ("quote", -110))
+_FEES: Final[tuple[tuple[Literal["quote", "received"], int], ...]] = (
+    ("quote", 210),
+    ("received", 210),
+    ("quote", -110),
+)
 _TIMEOUT_S: Final = 3.0
 _READ_S: Final = 5.0
 _OPEN_S: Final = 5.0
@@ -148,13 +152,14 @@ class ChaosMarket:
             if symbol not in self.listed:
                 # The instrument may exist already if an earlier attempt had an unknown outcome.
                 await client.add_instrument(symbol, TICK_SIZE, LOT_SIZE)
-                await client.set_rules(symbol, positions=True)
-                if fees is not None:
+                if fees is None:
+                    await client.set_rules(symbol, positions=True)
+                else:
                     mode, maker_fee = fees
                     await client.set_assets(
                         symbol, BASE, QUOTE, fee_account=FEE_ACCOUNT, fee_mode=mode, max_fee=_TAKER_FEE
                     )
-                    await client.set_rules(symbol, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
+                    await client.set_rules(symbol, positions=True, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
                 self.listed.append(symbol)
         self.symbols = symbols
 
