@@ -82,6 +82,8 @@ async def _alone(plan: Plan, **options) -> Figures:
 
 async def _own_clients(plan: Plan, cluster: LocalCluster, number: int, *, order_entry: bool) -> Figures:
     async with AsyncExitStack() as stack:
-        own = [ExchangeClient(cluster.addresses, account=1 + each, order_entry=order_entry) for each in range(number)]
+        # On a busy machine, hundreds of clients that open at once take longer than the default.
+        connect = partial(ExchangeClient, cluster.addresses, order_entry=order_entry, timeout_s=120)
+        own = [connect(account=1 + each) for each in range(number)]
         await asyncio.gather(*map(stack.enter_async_context, own))
         return await closed_loop(plan, [partial(_packed_order, client) for client in own])
