@@ -177,7 +177,7 @@ def deposit(
 
     Example: `matchengine deposit 7 USD 1000`, or in a script `matchengine deposit 7 USD 1000 --source bank --number 1`
 
-    Exit code 0 also if this source and number were executed before, and 1 if the exchange refuses a deposit.
+    Exit code 0 also for a repeated number whose outcome is still kept, and 1 if the exchange refuses a deposit.
 
     Parameters
     ----------
