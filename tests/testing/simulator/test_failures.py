@@ -53,7 +53,7 @@ def told(plan: Plan, workload: Workload | None = None) -> list[str]:
 def test_a_failure_is_reported_with_its_command_and_its_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RaftLog, "is_up_to_date", always)
     kinds = (Fault.PARTITION, Fault.KILL, Fault.PAUSE, Fault.ONE_WAY)
-    plan = next(p for p in (Plan(seed, 2000, 3, kinds) for seed in range(5, 60)) if run(p).failure)
+    plan = next(p for p in (Plan(seed, 2000, 3, kinds) for seed in range(36, 200)) if run(p).failure)
     lines = told(plan)
     words = f"matchengine simulate --seed {plan.seed} --steps"
     assert lines[0].startswith(f"seed {plan.seed} FAILED at step ")

@@ -118,6 +118,7 @@ class BackOffice(SimulatedClient):
             yield from (pack_asset(f"COIN{self.submitted}.{asset}", self._decimals) for asset in missing)
             return
         if leader is not None and engine.time > leader.now_ns() + _SECOND_NS:
+            self.context.may_repair_time = True
             yield pack_batch_header(KIND_TIME, 0)
         if not self._next:
             yield self._funding()

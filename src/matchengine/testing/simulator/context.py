@@ -93,6 +93,8 @@ class Context:
         self.traps = Traps()
         #: Whether clients send no more commands.
         self.is_closing = False
+        #: Whether exchange time may have gone back, so that the times of batches do not tell their order.
+        self.may_repair_time = False
         self._processes = 0
         self._without = frozenset(without)
         self._choose_habits(nodes)

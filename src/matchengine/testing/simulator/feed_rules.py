@@ -111,7 +111,7 @@ class FollowedFeeds(Checker):
     ) -> None:
         """A subscriber is skipped only over entries of which the journal knows that it lacks them."""
         skipped = self._judge.steps.get((subscriber.name, subscriber.sequence))
-        if skipped is not None and not gap.complete_since > skipped.time:
+        if skipped is not None and gap.complete_since <= skipped.time and not self.context.may_repair_time:
             lacking = exchange.journal.view.gaps
             self.broken(f"{process.id} skips {skipped} in {subscriber} with {gap}, and its journal lacks {lacking}")
         subscriber.sequence = gap.sequence

@@ -137,7 +137,7 @@ class KeptJournal(Checker):
                 self.broken(f"{process.id} has entries up to {end}, then those behind {each.after}, and says {status}")
             end = each.until
         batches, lacking = self._executed(), self._count(status.complete_after)
-        if lacking and batches[lacking - 1].time >= status.complete_since:
+        if lacking and batches[lacking - 1].time >= status.complete_since and not self.context.may_repair_time:
             self.broken(f"{process.id} lacks a batch of the time {batches[lacking - 1].time}, and says {status}")
 
     def _check_excused(self, server: ServerId, disk: _Disk, gaps: Sequence[Gap], snapshot: Index, verb: str) -> None:
