@@ -191,4 +191,5 @@ def misfits_of_balances(right: Balances, balances: Iterable[pb.Balance]) -> Iter
     for place in sorted(right.keys() | found.keys()):
         has, told = found.get(place, (0, 0)), right.get(place, (0, 0))
         if has != told:
-            yield "account {} has of {} {} free and {} locked, and was told of {} and {}".format(*place, *has, *told)
+            amounts = (f"{Decimal(amount):f}" for amount in (*has, *told))
+            yield "account {} has of {} {} free and {} locked, and was told of {} and {}".format(*place, *amounts)
