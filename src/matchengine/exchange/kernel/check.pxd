@@ -138,7 +138,7 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
     # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
     reason = reason or _limits_of_account(state, account_at(state, account), True)
     if instrument.assets.base and not reason:
-        reason = _funds_of_new(state, instrument, account, stop)
+        reason = _funds_of_new(state, instrument, account, position, stop)
     return reason or (0 if is_hidden else _post_only(state, instrument, command.side))
 
 
@@ -402,11 +402,17 @@ cdef inline bint _is_floating(const State* state, const Order* order) noexcept:
 
 # --- funds -----------------------------------------------------------------------------------
 
-cdef inline uint8_t _funds_of_new(State* state, const Instrument* instrument, uint32_t account, int64_t stop) noexcept:
+cdef inline uint8_t _funds_of_new(
+    State* state, const Instrument* instrument, uint32_t account, uint32_t position, int64_t stop
+) noexcept:
     cdef const Command* command = &state.command
     cdef uint128_t needed, leg = reserve.own_hold(state, oco_leg(state)) if state.attributes.oco_leg else <uint128_t> 0
     cdef int64_t price
-    state.paying = names.find_balance(state, account, names.paying_asset(instrument, command.side))
+    state.paying = position_at(state, position).paying[command.side]
+    if not state.paying:
+        state.paying = names.find_balance(state, account, names.paying_asset(instrument, command.side))
+        if position:
+            position_at(state, position).paying[command.side] = state.paying
     if command.side == SELL or command.price or stop:
         needed = money.hold(&instrument.assets, command.side, command.price or stop, command.quantity)
     elif state.attributes.peg:

@@ -87,6 +87,8 @@ cdef struct Position:
     uint32_t account, instrument
     # Whether all open orders of the account in the instrument refer to this row.  ``open`` adds up those that do.
     bint is_complete
+    # By side, the balance that its orders pay from, once one was found.  That spares a search with two cache misses.
+    uint32_t paying[SIDES]
     int64_t max_order_quantity, max_order_notional, max_position
     uint128_t open[SIDES]
     # What it has bought and sold, by side.
