@@ -6,6 +6,7 @@ As a program, it does so for so many seeds: compared_histories.py SEEDS
 from __future__ import annotations
 
 import sys
+from functools import partial
 from random import Random
 
 from implementations import ReferenceEngine, limited_work
@@ -31,11 +32,15 @@ def on_kernel(seed, **options):
     """Each event of a history with its index, and what the kernel tells at it, in steps of any size."""
     chance, (first, last) = Random(seed), LEVELS[seed % len(LEVELS)]
     engine = MatchingEngine(chance.getrandbits(64), level=first, is_recorded=True)
-    for index, event in enumerate(events(seed, engine, last, market_type=MoneyMarket, **options), 1):
+    recorded = []
+    for index, event in enumerate(
+        events(seed, engine, last, market_type=partial(MoneyMarket, recorded=recorded), **options), 1
+    ):
         with limited_work(chance.choice((1, 2, 5, 30, 10_000))):
             told = play(engine, event, index, is_few=chance.random() < 0.5)
         # Rows are kept in pools, where not even a sanitizer notices the use of a free one.
         engine.check()
+        recorded += filter(None, [told.get("full reports")])
         yield index, event, told
 
 

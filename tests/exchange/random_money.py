@@ -6,14 +6,23 @@ from exchange_tools import rules_batch, terms
 from random_batches import BANDS, DAY, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
 
 from matchengine.exchange.codec import pack_batch_header
+from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
 from matchengine.exchange.levels import BALANCES
-from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_asset, pack_funding, pack_naming
+from matchengine.exchange.money_codec import (
+    AssetNaming,
+    FundingRequest,
+    pack_asset,
+    pack_bust,
+    pack_funding,
+    pack_naming,
+)
 from matchengine.exchange.types import (
     A_DAY,
     WHOLE_RATE,
     AttributeFlag,
     CommandType,
+    ExecType,
     Limit,
     MovementKind,
     OrdType,
@@ -28,7 +37,14 @@ MINIMUMS = (Rule.MIN_QUANTITY, Rule.MIN_AMOUNT)
 
 
 class MoneyMarket(Market):
-    """Accounts have enough for a few orders, so that holds matter."""
+    """Accounts have enough for a few orders, so that holds matter.
+
+    Trades are busted only if the caller appends the full reports of each batch to ``recorded``.
+    """
+
+    def __init__(self, chance, recorded=()):
+        super().__init__(chance)
+        self.recorded = recorded
 
     def vary(self):
         self.makers += [self._take_profit, self._activated, self._by_amount, self._new_stop_price, self._for_uncrossing]
@@ -100,6 +116,15 @@ class MoneyMarket(Market):
             yield from ((packed, time) for packed in self._opening(engine))
         if engine.level >= BALANCES and self.chance.random() < 0.15:
             yield self._administration(engine), max(time - self.pick((0, 5 * self.pace, A_DAY)), 0)
+        if engine.level >= BALANCES and self.recorded and self.chance.random() < 0.2:
+            yield from ((packed, time) for packed in self._bust())
+
+    def _bust(self):
+        """Of any trade, also one that is busted already, or whose instrument has changed."""
+        reports = unpack_full_reports(self.pick(self.recorded))
+        if fills := [report for report in reports if report.exec_type == ExecType.TRADE]:
+            trade_id, cover = self.pick(fills).trade_id, self.pick((None, 77, *self.accounts[:2]))
+            yield pack_bust([fill for fill in fills if fill.trade_id == trade_id], cover)
 
     def _opening(self, engine):
         """Batches that add two assets, name them for the instruments without orders, and fund the accounts."""

@@ -49,8 +49,7 @@ def test_with_thousands_of_orders_of_each_kind():
 def test_the_histories_reach_every_report_about_an_order():
     chunks = (told.get("full reports", b"") for seed in SEEDS for *_, told in on_kernel(seed))
     seen = {(report.exec_type, report.reason) for chunk in chunks for report in unpack_full_reports(chunk)}
-    # The treasury, which both books share, reports a bust.
-    assert {kind for kind, _ in seen} == set(ExecType) - {ExecType.TRADE_CANCEL}
+    assert {kind for kind, _ in seen} == set(ExecType)
     of_gateways = {
         "PRICE_MALFORMED",
         "PRICE_OVERFLOW",
