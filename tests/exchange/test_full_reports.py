@@ -182,4 +182,5 @@ def test_full_reports_are_true(build):
 def test_they_are_true_in_every_kind_of_event():
     seen = sum((run_flow(MatchingEngine, seed) for seed in range(3, 60)), Counter())
     fills = [(part.name, cost) for part in Liquidity if part for cost in ("booked", "free")]
-    assert set(seen) == {*map(chr, ExecType), *fills, "texts", "seeded", "new sizes", "fills in notices"}
+    of_orders = set(ExecType) - {ExecType.MOVEMENT, ExecType.TRADE_CANCEL}
+    assert set(seen) == {*map(chr, of_orders), *fills, "texts", "seeded", "new sizes", "fills in notices"}
