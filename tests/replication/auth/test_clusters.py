@@ -85,7 +85,7 @@ def test_the_authority_is_replaced_while_clients_trade(own_certificates, authori
                     authority.issue(Identity(AccessRole.NODE, name), (), 30)
                     await trade(20)
                 authority.issue(Identity(AccessRole.TRADER, "tom"), (), 30)
-                for name in ("ada", "vera", "eve", "ended"):
+                for name in ("ada", "vera", "fay", "eve", "ended"):
                     shutil.rmtree(own_certificates / name)
                 await trade(20)
                 assert authority.retire() == 1
