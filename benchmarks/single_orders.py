@@ -82,8 +82,7 @@ async def _alone(plan: Plan, **options) -> Figures:
 
 async def _own_clients(plan: Plan, cluster: LocalCluster, number: int, *, order_entry: bool) -> Figures:
     async with AsyncExitStack() as stack:
-        # On a busy machine, hundreds of clients that open at once take longer than the default.
-        connect = partial(ExchangeClient, cluster.addresses, order_entry=order_entry, timeout_s=120)
-        own = [connect(account=1 + each) for each in range(number)]
-        await asyncio.gather(*map(stack.enter_async_context, own))
+        # One by one: on a busy machine, hundreds that open at once delay each other until every attempt times out.
+        connect = partial(ExchangeClient, cluster.addresses, order_entry=order_entry)
+        own = [await stack.enter_async_context(connect(account=1 + each)) for each in range(number)]
         return await closed_loop(plan, [partial(_packed_order, client) for client in own])

@@ -9,7 +9,6 @@ import pytest
 from exchange_tools import (
     BATCH_HEADER,
     COMMAND,
-    TERMS,
     batch,
     instrument_batch,
     listed,
@@ -20,7 +19,7 @@ from hypothesis import strategies as st
 from implementations import ReferenceEngine, every_build
 from random_batches import Market, random_command
 
-from matchengine.exchange.layout import NewerLayoutError
+from matchengine.exchange.layout import TERMS, NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, OrdStatus, Rule
 
