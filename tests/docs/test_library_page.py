@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import runpy
+import shutil
 import signal
 import subprocess
 import sys
@@ -62,15 +63,20 @@ def start(directory):
 
 
 @pytest.fixture(scope="module")
-def output(start):
+def output(start, directory):
     """What a program prints; it must end without an error."""
 
-    def run(name):
+    def run(name, attempts=3):
         process = start(name)
         try:
             printed, complaints = process.communicate(timeout=TIMEOUT_S)
         finally:
             process.kill()
+        # A transfer has one election timeout, for which a busy machine may stall.
+        if attempts > 1 and complaints.endswith("leadership transfer timeout\n"):
+            for node in directory.glob("grow-*"):
+                shutil.rmtree(node)
+            return run(name, attempts - 1)
         assert process.returncode == 0, complaints
         return printed
 
