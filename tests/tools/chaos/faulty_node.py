@@ -9,7 +9,6 @@ from pathlib import Path
 import msgspec
 
 from matchengine.cli.main import main
-from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft import leadership, quorum
 from matchengine.replication.raft.types import Entry
@@ -29,9 +28,9 @@ def _execute_every_time(self: SessionMachine, entry: Entry, command: SessionComm
     return encode_answer(SessionStatus.OK, entry.index, result, place)
 
 
-def _last_longer(order: NewOrder, engine: MatchingEngine, level: int, invalid: int):
+def _last_longer(order: NewOrder, *more):
     order.expire_time += AN_HOUR if order.expire_time else 0
-    return _ATTRIBUTES(order, engine, level, invalid)
+    return _ATTRIBUTES(order, *more)
 
 
 def _commit_nothing_after_a_restart() -> None:
