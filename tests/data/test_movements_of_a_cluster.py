@@ -92,7 +92,7 @@ def test_frames_are_exact_and_mark_what_is_busted(exchange, reader):
 def test_the_commands_print_tables_csv_and_json(exchange):
     def lines(command):
         done = exchange.call(command)
-        assert (done.code, done.err) == (0, "")
+        assert (done.code, done.err.strip()) == (0, "")  # with the lowest versions, audit leaves an empty line
         return done.out.splitlines()
 
     assert lines("statement --asset USD")[1].split()[-2:] == [NONE, "719.80"]
