@@ -9,7 +9,7 @@ from typing import Annotated
 from cyclopts import App
 from rich.table import Table
 
-from matchengine.cli.exits import Exit, complain
+from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import (
     DEFAULT_ADDRESSES,
@@ -26,9 +26,10 @@ from matchengine.errors import RefusedError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
-from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.gateways.web.signatures import ApiKey, parse_public_key
 from matchengine.replication.client.admin import at_leader
 from matchengine.util.printable import json_line, printable
+from matchengine.util.user_files import read_text
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
@@ -97,16 +98,18 @@ def revoke(
 
 @app.command
 def key(
-    account: Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")],
+    account: Annotated[int | None, whole(0, 2**32 - 1, "ACCOUNT")] = None,
     /,
     *,
     trader: str = "",
+    operator: str = "",
+    public_key: Path | None = None,
     keys: WebKeys = DEFAULT_WEB_KEYS,
     json: Json = False,
 ) -> int:
-    """Make a key with which a web client trades for an account, and print it with its secret.
+    """Make a key with which a web client trades for an account or operates the market, and print it with its secret.
 
-    Example: `matchengine access key 7 --trader alice`
+    Example: `matchengine access key 7 --trader alice`, or `matchengine access key --operator teacher`
 
     A running `matchengine web` with the same file accepts it at once.
 
@@ -116,35 +119,39 @@ def key(
         Its number.
     trader
         The key works only while the account is granted to this trader. Without one, it works until `revoke-key`.
+    operator
+        The key is for the operator of this name. It has no account, and cannot trade.
+    public_key
+        A file with an Ed25519 public key in PEM. The client signs with its private key, and gets no secret.
 
     """
-    if trader:
-        Identity(AccessRole.TRADER, trader)  # no account could be granted to another name
-    issued = issue_key(keys, account, trader)
+    if (account is None) != bool(operator):
+        raise ValueError("give either ACCOUNT or --operator NAME")
+    pem = _public_key_in(public_key) if public_key else ""
+    issued = issue_key(keys, account or 0, trader, public_key=pem, operator=operator)
     if json:
-        print(json_line({"account": account, "apiKey": issued.key, "secret": issued.secret, "trader": trader}))
-    else:
-        print(f"account  {account}\nAPI key  {issued.key}\nsecret   {issued.secret}\nfile     {keys.absolute()}")
-        if trader:
-            print(f"trader   {trader}")
+        print(json_line({**_row(issued), "secret": issued.secret}))
+        return Exit.OK
+    owner = {"operator": operator} if operator else {"account": str(account)}
+    lines = {**owner, "API key": issued.key, "secret": issued.secret, "file": keys.absolute(), "trader": trader}
+    print("\n".join(f"{name:8} {value}" for name, value in lines.items() if value))
     return Exit.OK
 
 
 @app.command(name="keys")
 def list_keys(*, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False) -> int:
-    """Show the keys of web clients with their accounts and traders, without their secrets.
+    """Show the keys of web clients with their accounts and traders, or their operators, without their secrets.
 
     Example: `matchengine access keys`
     """
     found = read_keys(keys)
     if json:
-        rows = [{"account": each.account, "apiKey": each.key, "trader": each.trader} for each in found]
-        print(json_line({"keys": rows}))
+        print(json_line({"keys": [_row(each) for each in found]}))
         return Exit.OK
     # Not a table, which would cut the keys to fit the terminal.
     for each in found:
-        owner = f"trader {each.trader}" if each.trader else "no trader"
-        print(printable(f"{each.key}  account {each.account}, {owner}"))
+        trader = "" if each.operator else f", trader {each.trader}" if each.trader else ", no trader"
+        print(printable(f"{each.key}  {each.owner}{trader}{', Ed25519' if each.public_key else ''}"))
     return Exit.OK
 
 
@@ -162,7 +169,7 @@ def revoke_key(api_key: str, /, *, keys: WebKeys = DEFAULT_WEB_KEYS) -> int:
         The key, not its secret.
 
     """
-    print(f"revoked a key of account {remove_key(keys, api_key).account}")
+    print(f"revoked a key of {remove_key(keys, api_key).owner}")
     return Exit.OK
 
 
@@ -187,6 +194,22 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
         table.add_row(each.trader, " ".join(map(_text, each.accounts)))
     console().print(table)
     return Exit.OK
+
+
+def _public_key_in(path: Path) -> str:
+    text = read_text(path)
+    try:
+        return parse_public_key(text)
+    except ModuleNotFoundError as error:
+        raise missing_package(error, "web") from error
+    except ValueError as error:
+        raise ValueError(f"--public-key {path}: {error}") from None
+
+
+def _row(key: ApiKey) -> dict[str, object]:
+    more = {"operator": key.operator, "publicKey": key.public_key}
+    row = {"account": None if key.operator else key.account, "apiKey": key.key, "trader": key.trader}
+    return row | {name: value for name, value in more.items() if value}
 
 
 async def _grants(addresses: str, tls: str, trader: str) -> pb.GrantsResponse:
@@ -220,7 +243,7 @@ def _name_keys_without_trader(path: Path, revoked: Sequence[AccountRange]) -> No
         complain(f"the accounts are revoked, but keys without a trader could not be looked for: {error}")
         return
     for each in found:
-        if not each.trader and any(first <= each.account <= last for first, last in revoked):
+        if not (each.trader or each.operator) and any(first <= each.account <= last for first, last in revoked):
             complain(
                 f"a key of account {each.account} has no trader, and still works; "
                 f"`matchengine access revoke-key {each.key}` ends it"

@@ -138,9 +138,9 @@ def test_a_file_without_a_version_opens_and_gets_one_with_the_next_change(tmp_pa
 
 
 def test_a_file_of_a_newer_version_is_refused_and_not_replaced(tmp_path):
-    path, newer = tmp_path / "keys", '[{"version": 3, "key": {"k": "in another form"}}]'
+    path, newer = tmp_path / "keys", '[{"version": 4, "key": {"k": "in another form"}}]'
     path.touch(0o600)
     path.write_text(newer)
-    with pytest.raises(RefusedError, match="keys: format version 3 is newer than 2"):
+    with pytest.raises(RefusedError, match="keys: format version 4 is newer than 3"):
         issue_key(path, 7)
     assert path.read_text() == newer

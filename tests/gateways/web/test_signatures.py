@@ -17,7 +17,7 @@ KEY = ApiKey("name", SECRET, 7)
 
 
 def account_of(form, key=KEY, now_ms=NOW_MS):
-    return authenticate(key, [unsigned(form)], Parameters(parse_form(form)), now_ms)
+    return authenticate(key, [unsigned(form)], Parameters(parse_form(form)), now_ms).account
 
 
 def test_the_documented_examples_are_right():
@@ -60,7 +60,7 @@ def test_requests_by_websocket_may_be_signed_as_they_are():
     values = {"symbol": "BTC/EUR", "timestamp": str(NOW_MS)}
     for payload in ("symbol=BTC%2FEUR&timestamp={}", "symbol=BTC/EUR&timestamp={}"):
         signed = {**values, "signature": sign(SECRET, payload.format(NOW_MS))}
-        assert authenticate(KEY, payloads_of(signed), Parameters(signed), NOW_MS) == 7
+        assert authenticate(KEY, payloads_of(signed), Parameters(signed), NOW_MS) == KEY
     assert len(payloads_of({"symbol": "A&side=BUY"})) == 1, "this is another text than that of two parameters"
 
 

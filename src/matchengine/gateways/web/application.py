@@ -10,6 +10,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import PurePosixPath
 from typing import Any, Final
+from urllib.parse import urljoin
 
 import msgspec
 from starlette.applications import Starlette
@@ -134,7 +135,7 @@ def make_application(gateway: WebGateway) -> Starlette:
             await gateway.close()
 
     methods = [
-        Route(f"/api/v3/{operation.path}", _endpoint(gateway, operation), methods=[operation.method])
+        Route(urljoin("/api/v3/", operation.path), _endpoint(gateway, operation), methods=[operation.method])
         for operation in OPERATIONS
     ]
     routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]

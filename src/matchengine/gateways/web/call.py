@@ -7,6 +7,7 @@ from math import inf
 from secrets import token_bytes
 from typing import Any, Final, NamedTuple
 
+from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
 from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey
@@ -37,6 +38,14 @@ class Call(NamedTuple):
     def trader(self) -> str:
         """The trader for whom the key was made, or ``""``."""
         return "" if self.key is None else self.key.trader
+
+    def require_role(self, *, is_operator: bool = False) -> None:
+        """Raise ApiError if the call is signed with a key of the other role."""
+        if self.key is not None and bool(self.key.operator) != is_operator:
+            needed = "an operator" if is_operator else "an account"
+            raise ApiError(
+                *NOT_PERMITTED, detail=f"this is a key of {self.key.owner}; the method needs one of {needed}"
+            )
 
     def command(self, **fields: Any) -> pb.Command:
         """A command for the account and the trader of the key."""

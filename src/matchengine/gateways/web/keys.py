@@ -1,7 +1,7 @@
-"""The gateway's keys: a file with an account and a secret for each, and the trader for whom it was made.
+"""The gateway's keys: a file with a secret or a public key for each, and the account or the operator who has it.
 
 The secrets are in it as they are, because a signature cannot be checked without them.  Only the owner may read it.
-The file is a list of records, each with its format version, so older gateways can share it until a key has a trader.
+The file is a list of records, each with its format version, so older gateways can share it until a key needs more.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ from __future__ import annotations
 import fcntl
 import logging
 import os
+import re
 import secrets
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -21,12 +23,15 @@ from msgspec import UNSET, UnsetType
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.util.user_files import decode_text
 
 logger = logging.getLogger(__name__)
 
 #: The newest format version of a record.
-_VERSION: Final = 2
+_VERSION: Final = 3
+#: What a header of HTTP can carry.
+_KEY: Final = re.compile(r"[!-~]{1,256}")
 
 
 class _Head(msgspec.Struct):
@@ -43,29 +48,43 @@ class _Grant(msgspec.Struct):
 class _Record(msgspec.Struct, kw_only=True):
     """A key in the file: in version 1 with an ``account``, in version 2 with a ``grant``.
 
-    Programs that know no traders thus refuse a key that has one, instead of letting it trade without the grant.
+    Programs that know no traders thus refuse a key that has one, instead of letting it trade without the grant.  In
+    version 3 an ``operator`` can take the place of both, and a ``public_key`` that of the ``secret``.
     """
 
     version: int = 1
     key: str
-    secret: str
+    secret: str | UnsetType = UNSET
+    public_key: str | UnsetType = UNSET
     account: int | UnsetType = UNSET
     grant: _Grant | UnsetType = UNSET
+    operator: str | UnsetType = UNSET
 
     @staticmethod
     def of(key: ApiKey) -> _Record:
         """The record of the oldest version that can hold a key."""
-        if key.trader:
-            return _Record(version=2, key=key.key, secret=key.secret, grant=_Grant(key.trader, key.account))
-        return _Record(key=key.key, secret=key.secret, account=key.account)
+        return _Record(
+            version=3 if key.public_key or key.operator else 2 if key.trader else 1,
+            key=key.key,
+            secret=UNSET if key.public_key else key.secret,
+            public_key=key.public_key or UNSET,
+            account=UNSET if key.operator or key.trader else key.account,
+            grant=_Grant(key.trader, key.account) if key.trader else UNSET,
+            operator=key.operator or UNSET,
+        )
 
     def api_key(self) -> ApiKey:
-        """The key; ValueError if the record has no account."""
+        """The key; ValueError if nothing can sign for it, or if it is nobody's."""
+        if self.secret is UNSET and not self.public_key:
+            raise ValueError(f"the API key that begins with {self.key[:8]!r} has no secret")
+        key = partial(ApiKey, self.key, self.secret or "", public_key=self.public_key or "")
+        if self.operator:
+            return key(operator=self.operator)
         if self.grant is not UNSET:
-            return ApiKey(self.key, self.secret, self.grant.account, self.grant.trader)
+            return key(self.grant.account, self.grant.trader)
         if self.account is UNSET:
             raise ValueError(f"the API key that begins with {self.key[:8]!r} has no account")
-        return ApiKey(self.key, self.secret, self.account)
+        return key(self.account)
 
 
 class KeyFile:
@@ -121,14 +140,36 @@ def read_keys(path: Path) -> list[ApiKey]:
         raise RefusedError(f"{path}: this is not a file of keys: {error}") from None
 
 
-def issue_key(path: Path, account: int, trader: str = "") -> ApiKey:
-    """Add a new key for ``account`` to the file; one for a ``trader`` works while the account is granted to it."""
-    key = ApiKey(secrets.token_hex(32), secrets.token_hex(32), account, trader)
+def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str = "", operator: str = "") -> ApiKey:
+    """Add a new key to the file, with a new secret unless it has a public key; see :class:`ApiKey`."""
+    secret = "" if public_key else secrets.token_hex(32)
+    key = ApiKey(secrets.token_hex(32), secret, account, trader, public_key, operator)
+    put_key(path, key)
+    return key
+
+
+def put_key(path: Path, key: ApiKey) -> bool:
+    """Add a key to the file, or replace the one of its name; whether that has changed the file."""
+    check_key(key)
     path = path.resolve()  # not to replace a link
     path.parent.mkdir(parents=True, exist_ok=True)
     with _locked(path.parent):
-        _replace(path, [*read_keys(path), key])
-    return key
+        keys = {each.key: each for each in read_keys(path)}
+        if is_new := keys.get(key.key) != key:
+            _replace(path, list((keys | {key.key: key}).values()))
+    return is_new
+
+
+def check_key(key: ApiKey) -> None:
+    """Raise ValueError for a key with which no request could succeed."""
+    if not _KEY.fullmatch(key.key):
+        raise ValueError("key: an API key has 1 to 256 visible ASCII characters")
+    if bool(key.secret) == bool(key.public_key):
+        raise ValueError("key: it needs either a secret or a public key")
+    if key.operator and (key.account or key.trader):
+        raise ValueError(f"key: that of the operator {key.operator[:40]!r} can have neither an account nor a trader")
+    if name := key.operator or key.trader:
+        Identity(AccessRole.TRADER, name)  # the rule for the names of all clients
 
 
 def remove_key(path: Path, name: str) -> ApiKey:

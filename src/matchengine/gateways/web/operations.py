@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -22,7 +23,10 @@ _LIST: Final = 5
 
 
 class ApiOperation(NamedTuple):
-    """``path`` is below ``/api/v3/``; ``name`` is that of requests by WebSocket, or empty."""
+    """``path`` is below ``/api/v3/`` unless it begins with a slash; ``name`` is that of requests by WebSocket.
+
+    A signed method is either for the keys of accounts or for those of operators.
+    """
 
     method: str
     path: str
@@ -30,9 +34,11 @@ class ApiOperation(NamedTuple):
     handle: Callable[[WebGateway, Call], Awaitable[Any]]
     is_signed: bool = False
     weight: int = 1
+    is_for_operators: bool = False
 
     async def answer(self, gateway: WebGateway, call: Call) -> Any:
         """Handle a call, if the limits admit it."""
+        call.require_role(is_operator=self.is_for_operators)
         async with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
             return await self.handle(gateway, call)
 
@@ -75,9 +81,9 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
     """A request whose signature is right; ApiError for any other."""
     if not key:
         raise ApiError(-2014, "API-key format invalid.", 401)
-    parameters, found = Parameters(values), keys.find(key)
-    account = authenticate(found, payloads, parameters, now_ms())
-    deadline_s, name = asyncio.get_running_loop().time() + TIMEOUT_S, bytes.fromhex(parameters.text("signature"))
-    return Call(
-        parameters, account, deadline_s, f"account {account}", found, name, parameters.optional("explain") == "true"
-    )
+    parameters = Parameters(values)
+    found = authenticate(keys.find(key), payloads, parameters, now_ms())
+    deadline_s, signature = asyncio.get_running_loop().time() + TIMEOUT_S, parameters.text("signature")
+    name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
+    wants_figures = parameters.optional("explain") == "true"
+    return Call(parameters, found.account, deadline_s, found.owner, found, name, wants_figures)

@@ -78,6 +78,7 @@ class RequestConnection(WebConnection):
             raise ApiError(-1000, "Invalid request: params is not an object.")
         if method == "userDataStream.subscribe.signature":
             call = self._signed(values)
+            call.require_role()
             async with self._gateway.limiter.admitted(call.client, 1, is_signed=True):
                 return await self._follow(call)
         if method == "userDataStream.unsubscribe":

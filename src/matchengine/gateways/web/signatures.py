@@ -1,16 +1,19 @@
 """Who sends a signed request.
 
-Rules of this file.  A signature is the HMAC-SHA256 of all parameters as they were sent, without itself.  A time stamp
-is at most ``recvWindow`` old, and at most a second in the future.  Signatures are compared in constant time, and no
-error has a part of a secret or of the right signature.
+Rules of this file.  A signature is that of all parameters as they were sent, without itself: their HMAC-SHA256 in
+hexadecimal, or their Ed25519 signature in base 64.  A time stamp is at most ``recvWindow`` old, and at most a second in
+the future.  Signatures are compared in constant time, and no error has a part of a secret or of the right signature.
+The package ``cryptography`` is imported where it is needed, because commands that lack it handle keys too.
 """
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import hmac
 from collections.abc import Mapping, Sequence
-from typing import Final
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlencode
 
 import msgspec
@@ -18,24 +21,57 @@ import msgspec
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
 from matchengine.gateways.web.parameters import Parameters
 
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+
 _DEFAULT_WINDOW_MS: Final = 5000
 _MAX_WINDOW_MS: Final = 60_000
 _MAX_AHEAD_MS: Final = 1000
-#: Takes the place of an unknown key's secret, so that the answer takes as long.
-_NO_SECRET: Final = "0" * 64
 
 
 class ApiKey(msgspec.Struct, frozen=True):
-    """A key of a client, with its secret and its account.  One for a ``trader`` works while that is granted to it."""
+    """A key of a client, with a ``secret``, or else a ``public_key`` as :func:`parse_public_key` returns it.
+
+    It is for an ``account``; with a ``trader``, it works while that account is granted to it.  The key of an
+    ``operator`` has that name instead, and its ``account`` means nothing.
+    """
 
     key: str
-    secret: str
-    account: int
+    secret: str = ""
+    account: int = 0
     trader: str = ""
+    public_key: str = ""
+    operator: str = ""
+
+    @property
+    def owner(self) -> str:
+        """Whose key it is, such as ``account 7`` or ``operator teacher``."""
+        return f"operator {self.operator}" if self.operator else f"account {self.account}"
 
     def __repr__(self) -> str:
         """Without the secret, so that no log can have it."""
-        return f"ApiKey(account={self.account})"
+        return f"ApiKey({self.owner})"
+
+
+def parse_public_key(pem: str) -> str:
+    """An Ed25519 public key in PEM, always in the same spelling; ValueError for any other text."""
+    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat  # noqa: PLC0415 - optional
+
+    return _load(pem).public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def _load(pem: str) -> Ed25519PublicKey:
+    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - optional
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey  # noqa: PLC0415 - optional
+    from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415 - optional
+
+    with suppress(ValueError, UnsupportedAlgorithm):
+        if isinstance(key := load_pem_public_key(pem.encode()), Ed25519PublicKey):
+            return key
+    raise ValueError(
+        "this is not an Ed25519 public key in PEM; `openssl genpkey -algorithm ed25519 -out private.pem` makes a "
+        "private key, and `openssl pkey -in private.pem -pubout` prints its public key"
+    )
 
 
 def unsigned(text: str) -> str:
@@ -64,19 +100,29 @@ def sign(secret: str, payload: str) -> str:
     return hmac.new(secret.encode(), payload.encode(), hashlib.sha256).hexdigest()
 
 
-def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parameters, now_ms: int) -> int:
-    """The account of a request with the signature of one of the ``payloads``.
+def _has_signed(key: ApiKey, payload: str, signature: str) -> bool:
+    if not key.public_key:
+        return hmac.compare_digest(sign(key.secret, payload).encode(), signature.lower().encode())
+    from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 - optional
+
+    try:
+        _load(key.public_key).verify(base64.b64decode(signature, validate=True), payload.encode())
+    except (InvalidSignature, ValueError):
+        return False
+    return True
+
+
+def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parameters, now_ms: int) -> ApiKey:
+    """The key of a request with the signature of one of the ``payloads``.
 
     ``key`` is the one that the request names, None if there is no such key.
     """
     signature = parameters.text("signature")
     timestamp = parameters.number("timestamp")
     window = parameters.number("recvWindow", _DEFAULT_WINDOW_MS, low=1, high=_MAX_WINDOW_MS)
-    expected = [sign(key.secret if key else _NO_SECRET, payload) for payload in payloads]
-    is_right = any(hmac.compare_digest(each.encode(), signature.lower().encode()) for each in expected)
     if key is None:
         raise ApiError(*NOT_PERMITTED)
-    if not is_right:
+    if not any(_has_signed(key, payload, signature) for payload in payloads):
         raise ApiError(-1022, "Signature for this request is not valid.")
     if timestamp > now_ms + _MAX_AHEAD_MS:
         detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {_MAX_AHEAD_MS}"
@@ -84,4 +130,4 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     if now_ms - timestamp > window:
         detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"
         raise ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
-    return key.account
+    return key

@@ -1,6 +1,6 @@
 """A certificate authority in a directory, which makes the certificates of nodes and clients.
 
-Only this file needs the package ``cryptography``.
+Of the library, only this file needs the package ``cryptography``.
 """
 
 from __future__ import annotations
