@@ -8,7 +8,7 @@ from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
-from matchengine.cli.loop import run
+from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Tls, WebKeys, whole
 from matchengine.gateways.web.keys import KeyFile, read_keys
 from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
@@ -28,6 +28,7 @@ def web(
     max_client_weight: Annotated[int, whole(0, 1_000_000)] = DEFAULT_LIMITS.max_client_weight,
     max_requests: Annotated[int, whole(CLIENT_SHARE, 100_000)] = DEFAULT_LIMITS.max_requests,
     max_client_connections: Annotated[int, whole(1, 1000)] = DEFAULT_LIMITS.max_client_connections,
+    until_eof: Annotated[bool, Parameter(negative="")] = False,
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
@@ -53,6 +54,8 @@ def web(
         Requests in flight. Clients without a key have half of them together, and one client has an eighth.
     max_client_connections
         Connections from one address.
+    until_eof
+        Also stop when standard input ends.
     log
         Form of the log on stderr: `text`, or `json` for programs.
     log_level
@@ -72,6 +75,8 @@ def web(
     certificate = certificate_in(https) if https else None
     log_to_stderr(log_level, log)
     read_keys(keys)
+    if until_eof:
+        stop_at_eof()
     limits = WebLimits(max_client_weight, max_requests, max_client_connections)
 
     async def listen_and_serve() -> None:
