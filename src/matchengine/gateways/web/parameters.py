@@ -75,6 +75,14 @@ class Parameters:
             raise missing(name, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
         return Decimal(text)
 
+    def flag(self, name: str) -> bool:
+        """A Boolean, which is false if it is missing.  Clients in Python write ``True``."""
+        text = self.optional(name) or "false"
+        if text.lower() not in ("true", "false"):
+            detail = wrong(name, text, "is neither true nor false")
+            raise ApiError(-1100, f"Illegal characters found in parameter '{name}'.", detail=detail)
+        return text.lower() == "true"
+
     def limit(self, default: int, high: int) -> int:
         """The number of results that is wanted; a number above the highest one counts as that, as at Binance."""
         return min(self.number("limit", default, low=1), high)
