@@ -24,6 +24,8 @@ VERSIONS ?=
 MUTANTS ?=
 CHAOS_MINUTES ?= 5
 WEB ?= 127.0.0.1:8080
+# For nautilus_trader and hummingbot. pyenv runs only the versions that are selected.
+PYTHON312 ?= env PYENV_VERSION=3.12 python3.12
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -44,7 +46,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients notebook-packages notebook screenshot bench wheel lowest install clean
+.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients freqtrade nautilus hummingbot notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -187,6 +189,27 @@ exchange-core: ## Copy exchange-core into build/exchange-core, for make bench; n
 
 web-clients: $(STAMP) ## Install the packages with which the tests use the web gateway as its users do
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group web-clients
+
+# Each trading program has an environment of its own, since their requirements conflict. Where hummingbot has no wheel for
+# the system it is compiled, which is several times faster without optimization.
+BOT_PYTHON = $(if $(filter freqtrade,$*),$(PYTHON),$(PYTHON312))
+build/bots/%/.installed: tests/bots/%.txt | $(RUNNABLE)
+	@$(BOT_PYTHON) -V >/dev/null || { echo "make: $* requires Python 3.12; set PYTHON312=..." >&2; exit 1; }
+	@echo "make: installing $* into $(@D) ..."
+	$(BOT_PYTHON) -m venv --clear --without-pip $(@D)
+	CFLAGS=-O0 CXXFLAGS=-O0 $(BIN)/python -m pip --python $(@D)/bin/python install --quiet --disable-pip-version-check --no-compile -r $<
+	@touch $@
+
+TEST_BOT = MATCHENGINE_REQUIRE_NETNS=1 $(BIN)/python -m pytest -rP tests/bots/test_bots.py::test_$@
+
+freqtrade: $(COMPILED) build/bots/freqtrade/.installed ## Install freqtrade, and let it trade through faults; needs root
+	$(TEST_BOT)
+
+nautilus: $(COMPILED) build/bots/nautilus/.installed ## The same with nautilus_trader; needs Python 3.12 as well
+	$(TEST_BOT)
+
+hummingbot: $(COMPILED) build/bots/hummingbot/.installed ## The same with hummingbot's Binance connector; needs Python 3.12 as well
+	$(TEST_BOT)
 
 notebook-packages: $(STAMP) ## Install the packages with which the tests run docs/notebook.ipynb and make frames
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group notebook

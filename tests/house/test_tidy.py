@@ -127,7 +127,7 @@ def test_no_test_sleeps() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
         for path in sources("tests")
-        if not {"backends", "examples", "hostile", "integration", "interop"}
+        if not {"backends", "bots", "examples", "hostile", "integration", "interop"}
         & set(path.parts)  # they wait for processes
         if "sleep" in path.read_text()  # parsing all files takes seconds
         for node in ast.walk(syntax(path))

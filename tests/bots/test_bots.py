@@ -1,0 +1,59 @@
+"""Trading programs, configured as their pages say, trade through faults and book the right profit."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from tests.docs.page_blocks import ROOT, run_by
+
+from missing import skip_unless_required
+
+pytestmark = [pytest.mark.integration, pytest.mark.long, pytest.mark.usefixtures("namespaces")]
+
+HERE = Path(__file__).parent
+#: Only loopback is there, so the ports of the pages are free and no program reaches Binance.  All processes end with
+#: the first.
+SANDBOX = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
+TIMEOUT_S = 800
+
+
+def trade_through_faults(name, directory, command):
+    """Run the shell's ``command`` in the environment of a program, as the bot of ``round_trips.py``."""
+    environment = ROOT / "build" / "bots" / name
+    if not (environment / ".installed").exists():
+        skip_unless_required(f"MATCHENGINE_REQUIRE_{name.upper()}", f"{name} is not installed: make {name} installs it")
+    variables = {
+        "PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}",
+        "PYTHONPATH": os.pathsep.join(map(str, (directory, HERE))),
+        "HOME": str(directory),
+    }
+    with (directory / "round_trips.log").open("w") as log:
+        scenario = [*SANDBOX, sys.executable, HERE / "round_trips.py", command]
+        try:
+            subprocess.run(
+                scenario, cwd=directory, env=variables, stdout=log, stderr=log, timeout=TIMEOUT_S, check=True
+            )
+        except subprocess.SubprocessError as error:
+            ends = (f"--- {path.name}\n{path.read_text()[-6000:]}" for path in sorted(directory.rglob("*.log")))
+            pytest.fail("\n".join((str(error), *ends)), pytrace=False)
+
+
+def test_freqtrade(tmp_path):
+    configuration, commands = run_by(__file__, "docs/freqtrade.md")
+    (tmp_path / "config.json").write_text(configuration.text)
+    ours = commands.changed({"MyStrategy": f"RoundTrips --strategy-path {HERE}"})
+    trade_through_faults("freqtrade", tmp_path, ours.text)
+
+
+def test_nautilus(tmp_path):
+    (configuration,) = run_by(__file__, "docs/nautilus.md")
+    (tmp_path / "configured.py").write_text(configuration.text)
+    trade_through_faults("nautilus", tmp_path, "python -m nautilus_bot")
+
+
+def test_hummingbot(tmp_path):
+    (configuration,) = run_by(__file__, "docs/hummingbot.md")
+    (tmp_path / "configured.py").write_text(configuration.text)
+    trade_through_faults("hummingbot", tmp_path, "python -m hummingbot_bot")
