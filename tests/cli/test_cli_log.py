@@ -51,7 +51,9 @@ TEXTS = {
     ),
     command_envelope(SECRET, 6, 4, batch(CANCEL)): "command 6 of a session: cancel 17, account 9",
     command_envelope(SECRET, 7, 4, batch(NEW, NEW, CANCEL)): "command 7 of a session: 3 orders (2 new, 1 cancel)",
-    command_envelope(SECRET, 8, 4, pack_instrument("ACME", "0.01", "1")): "command 8 of a session: instrument ACME",
+    command_envelope(SECRET, 8, 4, pack_instrument("ACME", "0.01", "1")): (
+        "command 8 of a session: list instrument ACME with tick 0.01 and lot 1"
+    ),
     command_envelope(SECRET, 9, 4, pack_changes([SessionChange(SessionAction.CLAIM, "X/ALICE")])): (
         "command 9 of a session: sessions of gateways: 1 changes"
     ),
@@ -60,7 +62,7 @@ TEXTS = {
         "2 commands of sessions: 1 bytes: a; cancel 17, account 9"
     ),
     command_envelope(SECRET, 3, 2, pack_grants("alice", [(7, 7), (10, 19)], is_grant=False)): (
-        "command 3 of a session: accounts 7 10-19 revoked from trader alice"
+        "command 3 of a session: revoke accounts 7 10-19 from trader alice"
     ),
     command_envelope(SECRET, 3, 2, pack_traders([("alice", 1)], batch(CANCEL))): (
         "command 3 of a session: cancel 17, account 9, for trader alice"

@@ -10,8 +10,8 @@ import pytest
 from tests.venue.client.scripted_nodes import Node, T, serving
 
 from matchengine.cli.main import main
-from matchengine.cli.rows import spreadsheet_text
 from matchengine.cli.times import parse_time
+from matchengine.util.printable import spreadsheet_text
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle, CandlePage, ReportPage, TradePage
 from matchengine.venue.client.exchange import ExchangeReader

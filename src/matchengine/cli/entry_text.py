@@ -5,15 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from matchengine.exchange.codec import CommandRecord, batch_header, unpack_batch, unpack_definition
-from matchengine.exchange.grants import AccountRange, unpack_grants, unpack_traders
-from matchengine.exchange.layout import (
-    KIND_GRANTS,
-    KIND_INSTRUMENT,
-    KIND_SESSIONS,
-    KIND_TRADERS,
-    VERSION,
-)
+from matchengine.exchange.codec import CommandRecord, batch_header, unpack_batch
+from matchengine.exchange.grants import unpack_traders
+from matchengine.exchange.layout import KIND_SESSIONS, KIND_TRADERS, VERSION
 from matchengine.exchange.types import CommandType, Side
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Entry, EntryType, Suffrage
@@ -27,6 +21,7 @@ from matchengine.replication.sessions.envelopes import (
 )
 from matchengine.replication.sessions.grouped import decode_commands
 from matchengine.replication.sessions.keyed import split_key
+from matchengine.venue.client.actions import CommandWords
 
 _SHOWN_BYTES: Final = 60
 _SIDES: Final = {side.value: side.name.lower() for side in Side}
@@ -103,10 +98,8 @@ def _batch_text(batch: bytes) -> str:
     header = batch_header(batch)
     if header.version != VERSION or header.reserved or not header.count:
         return _raw(batch)
-    if header.kind == KIND_INSTRUMENT:
-        return f"instrument {unpack_definition(batch).symbol.decode(errors='replace')}"
-    if header.kind == KIND_GRANTS and (grants := unpack_grants(batch, header.count)):
-        return _grants_text(*grants)
+    if texts := CommandWords({}, {}).of(batch):
+        return texts[0] + (f", and {len(texts) - 1:,} more" if texts[1:] else "")
     if header.kind == KIND_TRADERS:
         return _traders_text(batch)
     if header.kind == KIND_SESSIONS:
@@ -118,11 +111,6 @@ def _traders_text(command: bytes) -> str:
     shares, orders = unpack_traders(command)
     traders = ", ".join(sorted({trader for trader, _ in shares if trader}))
     return _command_text(orders) + (f", for trader {traders}" if traders else "")
-
-
-def _grants_text(trader: str, ranges: list[AccountRange], is_grant: bool) -> str:
-    accounts = " ".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
-    return f"accounts {accounts} {'granted to' if is_grant else 'revoked from'} trader {trader}"
 
 
 def _orders_text(commands: list[CommandRecord]) -> str:

@@ -72,6 +72,8 @@ for _name, _place in {
     "movements": "movements:movements",
     "statement": "movements:statement",
     "parties": "past:parties",
+    "actions": "desk:actions",
+    "ranking": "desk:ranking",
     "quote": "book:quote",
     "book": "book:book",
     "watch": "feeds:watch",

@@ -3,26 +3,18 @@
 from __future__ import annotations
 
 import csv
-import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final, TypeAlias
 
 from matchengine.cli.show import attributes, moment, status_words
-from matchengine.util.printable import json_line, printable
+from matchengine.util.printable import json_line, printable, spreadsheet_text
 from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 
 #: How the values of some kinds are written.
 _Formats: TypeAlias = Mapping[CellType, Callable[[Any], str]]
 
-#: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
-#: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
-_PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[A-Za-z].*", re.DOTALL)
-#: Of those texts, it takes these for truth values and dates.
-_VALUE: Final = re.compile(
-    r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
-)
 _NUMBERS: Final = (CellType.ID, CellType.ACCOUNT, CellType.COUNT, CellType.DECIMAL)
 
 #: A client id is one cell, whether it is a number or a text.
@@ -91,14 +83,6 @@ class TableRows:
         for row in (*self._header, *zip(*cells, strict=True)):
             print(line.format(*row).rstrip())
         self._header = []
-
-
-def spreadsheet_text(text: str) -> str:
-    """A user's text, with an apostrophe before it if a spreadsheet would execute it or take it for a value.
-
-    A text that begins with an apostrophe gets one, too, so a program can always remove the first.
-    """
-    return text if _PLAIN.fullmatch(text) and not _VALUE.fullmatch(text) else f"'{text}"
 
 
 def _cells(column: Column, rows: Sequence[Any], formats: _Formats) -> list[str]:

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
+from matchengine.cli.desk import ranked_accounts
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
@@ -22,6 +23,8 @@ def web(
     addresses: Addresses = DEFAULT_ADDRESSES,
     keys: WebKeys = DEFAULT_WEB_KEYS,
     quote: str = "USD",
+    ranking: str = "",
+    ranking_asset: str = "",
     tls: Tls = "",
     https: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
@@ -44,6 +47,10 @@ def web(
         host:port to listen at.
     quote
         The quote asset of instruments whose symbols do not name one, such as `ACME`.
+    ranking
+        Show everybody the names and profits of these accounts, such as `1-30` or `7,9,20-29`.
+    ranking_asset
+        The asset of those profits. The default is the quote asset of the first instrument.
     https
         Directory with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure
@@ -69,6 +76,9 @@ def web(
         raise missing_package(error, "web") from error
     check_address("listen", address)
     nodes = parse_addresses(addresses)
+    if ranking_asset and not ranking:
+        raise ValueError("--ranking-asset: give --ranking as well")
+    ranked = ranked_accounts("--ranking", ranking) if ranking else []
     if not (https or insecure or is_loopback(address)):
         complain(f"{address} can be reached from other machines: give --https DIR, or --insecure")
         return Exit.USAGE
@@ -81,7 +91,8 @@ def web(
 
     async def listen_and_serve() -> None:
         # In the event loop, which takes SIGTERM: a supervisor may send it as soon as the port is open.
-        await serve(Settings(nodes, KeyFile(keys), tls, quote, limits), listen(address), certificate)
+        settings = Settings(nodes, KeyFile(keys), tls, quote, limits, ranked, ranking_asset)
+        await serve(settings, listen(address), certificate)
 
     run(listen_and_serve())
     return Exit.OK

@@ -1,10 +1,20 @@
-"""Text from elsewhere on a terminal and in a log: no id, name or error can write a line or a colour of its own."""
+"""Text from elsewhere on a terminal, in a log and in a spreadsheet: it can write no line, colour or formula."""
 
 from __future__ import annotations
 
 import json
+import re
+from typing import Final
 
 import msgspec
+
+#: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
+#: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
+_PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[A-Za-z].*", re.DOTALL)
+#: Of those texts, it takes these for truth values and dates.
+_VALUE: Final = re.compile(
+    r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
+)
 
 
 def printable(text: str) -> str:
@@ -18,6 +28,14 @@ def printable_lines(text: str) -> str:
     """The same for several lines.  All but the first are indented, so that none looks like a line of its own."""
     first, *others = map(printable, text.split("\n"))
     return "\n".join([first, *(each if each.startswith(" ") else f"  {each}" for each in others)])
+
+
+def spreadsheet_text(text: str) -> str:
+    """A user's text, with an apostrophe before it if a spreadsheet would execute it or take it for a value.
+
+    A text that begins with an apostrophe gets one, too, so a program can always remove the first.
+    """
+    return text if _PLAIN.fullmatch(text) and not _VALUE.fullmatch(text) else f"'{text}"
 
 
 def json_line(value: object) -> str:

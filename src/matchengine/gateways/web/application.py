@@ -27,7 +27,9 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.limits import client_at
 from matchengine.gateways.web.market_streams import MarketStreams
 from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, signed_call
+from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.outcome import outcome_of
+from matchengine.gateways.web.page_methods import PAGE_OPERATIONS
 from matchengine.gateways.web.parameters import Parameters, parse_form
 from matchengine.gateways.web.request_connection import RequestConnection
 from matchengine.gateways.web.signatures import unsigned
@@ -136,7 +138,7 @@ def make_application(gateway: WebGateway) -> Starlette:
 
     methods = [
         Route(urljoin("/api/v3/", operation.path), _endpoint(gateway, operation), methods=[operation.method])
-        for operation in OPERATIONS
+        for operation in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS)
     ]
     routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]
     return Starlette(routes=routes, lifespan=lifespan, max_body_size=MAX_BODY_BYTES)

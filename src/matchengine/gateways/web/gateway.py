@@ -20,6 +20,7 @@ from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.markets import Market, market_of
 from matchengine.gateways.web.order_session import OrderSession
+from matchengine.gateways.web.profit import Contest, Profits
 from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeeds
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
@@ -40,13 +41,18 @@ T = TypeVar("T")
 
 
 class Settings(NamedTuple):
-    """The settings of a gateway.  ``quote`` is the asset of prices where a symbol does not name one."""
+    """The settings of a gateway.  ``quote`` is the asset of prices where a symbol does not name one.
+
+    The profits of the accounts in ``ranking`` are public; see :class:`profit.Contest`.
+    """
 
     addresses: Sequence[str]
     keys: KeyFile
     tls: TlsPath = ""
     quote: str = "USD"
     limits: WebLimits = DEFAULT_LIMITS
+    ranking: Sequence[int] = ()
+    ranking_asset: str = ""
 
 
 class WebGateway:
@@ -67,6 +73,8 @@ class WebGateway:
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
         self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
         self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
+        self.profits = Profits()
+        self.contest = Contest(self.reader, settings.ranking, settings.ranking_asset, settings.quote)
         self.backlog = Backlog()
         self.limiter = RequestLimiter(settings.limits)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)

@@ -25,7 +25,7 @@ _LIST: Final = 5
 class ApiOperation(NamedTuple):
     """``path`` is below ``/api/v3/`` unless it begins with a slash; ``name`` is that of requests by WebSocket.
 
-    A signed method is either for the keys of accounts or for those of operators.
+    A signed method is for the keys of accounts, for those of operators, or with None for both.
     """
 
     method: str
@@ -34,11 +34,12 @@ class ApiOperation(NamedTuple):
     handle: Callable[[WebGateway, Call], Awaitable[Any]]
     is_signed: bool = False
     weight: int = 1
-    is_for_operators: bool = False
+    is_for_operators: bool | None = False
 
     async def answer(self, gateway: WebGateway, call: Call) -> Any:
         """Handle a call, if the limits admit it."""
-        call.require_role(is_operator=self.is_for_operators)
+        if self.is_for_operators is not None:
+            call.require_role(is_operator=self.is_for_operators)
         async with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
             return await self.handle(gateway, call)
 

@@ -234,12 +234,12 @@ class ExchangeReader:
         request = pb.AccountRequest(account=self.account, trader=self.trader)
         return await self._reads.read(lambda stub: stub.Balances(request, timeout=ATTEMPT_S))
 
-    async def all_balances(self, asset: str = "") -> AsyncGenerator[pb.Balance]:
+    async def all_balances(self, asset: str = "", *, first_account: int = 0) -> AsyncGenerator[pb.Balance]:
         """What all accounts own, of all assets or of one.  With certificates, only funders and administrators may ask.
 
-        They are read in pages, between which money may move.
+        They are read from ``first_account`` on in pages, between which money may move.
         """
-        request = pb.AllBalancesRequest(asset=asset)
+        request = pb.AllBalancesRequest(asset=asset, first_account=first_account)
         while True:
             page: pb.BalancesResponse = await self._reads.read(
                 lambda stub: stub.AllBalances(request, timeout=ATTEMPT_S)

@@ -1,0 +1,99 @@
+"""What the page needs beyond Binance's interface: phases, positions and the ranking; see docs/page.md."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from starlette.responses import Response
+
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.markets import market_of
+from matchengine.gateways.web.numbers import milliseconds, plain
+from matchengine.gateways.web.operations import ApiOperation
+from matchengine.gateways.web.profit import Ranking, UnknownProfitError, traded
+from matchengine.v1 import exchange_pb2 as pb
+
+
+def phase_name(phase: int) -> str:
+    """As ``matchengine instrument set --phase`` takes it."""
+    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", "-")
+
+
+async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """All markets with their phases, of which Binance knows fewer."""
+    listed = list((await gateway.markets()).values())
+    await gateway.limiter.charge(call.client, len(listed))
+    rows = [
+        {
+            "symbol": market.symbol,
+            "base": market.base,
+            "quote": market.quote,
+            "tick": market.tick_size,
+            "lot": market.lot_size,
+            "phase": phase_name(status.rules.phase),
+            "phaseEnds": milliseconds(status.phase_ends) or None,
+            "lastPrice": status.last_price or None,
+            "auctionPrice": status.auction_price or None,
+            "auctionQty": status.auction_quantity or None,
+        }
+        for market, status in zip(listed, await gateway.statuses(listed), strict=True)
+    ]
+    return {"hasRanking": bool(gateway.settings.ranking), "markets": rows}
+
+
+async def who_am_i(_gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """Whose key has signed the call."""
+    assert call.key is not None
+    if call.key.operator:
+        return {"role": "operator", "name": call.key.operator}
+    return {"role": "trader", "account": call.account, "name": call.trader}
+
+
+async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The account's positions in listed markets, with their profits at the last prices."""
+    reader, rows = gateway.reader_of(call), []
+    held = [each for each in traded(await reader.account_status()) if not each.delisted]
+    await gateway.limiter.charge(call.client, len(held))
+    for position in held:
+        status = await reader.instrument_status(position.symbol)
+        try:
+            profit = plain(await gateway.profits.of(reader, position, status))
+        except UnknownProfitError:
+            profit = None
+        row = {
+            "symbol": position.symbol,
+            "quantity": position.quantity,
+            "avgBuyPrice": position.bought_avg_px or None,
+            "avgSellPrice": position.sold_avg_px or None,
+            "fees": position.fees,
+            "lastPrice": status.last_price or None,
+            "profit": profit,
+            "asset": market_of(status.instrument, gateway.settings.quote).quote,
+        }
+        rows.append(row)
+    return rows
+
+
+async def ranking(gateway: WebGateway, _call: Call) -> Ranking:
+    """The accounts of ``--ranking`` by their profits."""
+    if not gateway.settings.ranking:
+        detail = "this gateway has no ranking; `matchengine web --ranking 1-30` shows one"
+        raise ApiError(-1020, "This operation is not supported.", 404, detail=detail)
+    return await gateway.contest.shared_ranking()
+
+
+async def ranking_file(gateway: WebGateway, call: Call) -> Response:
+    """The same as CSV."""
+    headers = {"Content-Disposition": 'attachment; filename="ranking.csv"'}
+    return Response((await ranking(gateway, call)).csv(), headers=headers, media_type="text/csv")
+
+
+PAGE_OPERATIONS: Final = (
+    ApiOperation("GET", "/markets", "", markets),
+    ApiOperation("GET", "/ranking", "", ranking),
+    ApiOperation("GET", "/ranking.csv", "", ranking_file),
+    ApiOperation("GET", "/whoami", "", who_am_i, is_signed=True, is_for_operators=None),
+    ApiOperation("GET", "/positions", "", positions, is_signed=True),
+)

@@ -1,0 +1,222 @@
+"""The profit of accounts at last prices, and their ranking.
+
+Rules of this file.  A profit is that of a replicated position: its cash, and its quantity at the last price.  Only
+fills and busts change a position, so deposits and transfers are no profit.  A position lacks the fees that a buyer has
+paid in the base asset; those come from the journal.  A market counts for all accounts of a ranking, or for none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import csv
+import io
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import aclosing
+from decimal import Decimal
+from typing import Final, NamedTuple
+
+import msgspec
+
+from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError
+from matchengine.gateways.web.markets import Market, market_of
+from matchengine.gateways.web.numbers import EXACT, ZERO, milliseconds, total
+from matchengine.util.printable import spreadsheet_text
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.reader import ExchangeReader
+
+#: Each costs a read.
+MAX_RANKED: Final = 1000
+_AT_ONCE: Final = 8
+#: Viewers share a ranking for so long, and for so many times as long as it took to compute.
+_SHARED_S: Final = 1.0
+_SHARED_TIMES: Final = 4
+
+
+class Row(msgspec.Struct, frozen=True):
+    """An account in a ranking.  Equal profits have one ``rank``."""
+
+    rank: int
+    account: int
+    name: str
+    profit: str
+
+
+class Ranking(msgspec.Struct, frozen=True, rename="camel"):
+    """Profits in ``asset``, the best first, at a ``time`` in milliseconds.  ``left_out`` says what it lacks and why."""
+
+    asset: str
+    time: int
+    rows: list[Row]
+    left_out: list[str]
+
+    def csv(self) -> str:
+        """The rows with a header (RFC 4180)."""
+        text, asset = io.StringIO(), spreadsheet_text(self.asset)
+        rows = [(r.rank, r.account, r.name and spreadsheet_text(r.name), r.profit, asset) for r in self.rows]
+        csv.writer(text, lineterminator="\n").writerows([("rank", "account", "name", "profit", "asset"), *rows])
+        return text.getvalue()
+
+
+class UnknownProfitError(Exception):
+    """Why a position has no profit."""
+
+
+class _BaseFees(NamedTuple):
+    """What an account has paid in an asset, by symbol, before a place in its movements."""
+
+    paid: Mapping[str, Decimal]
+    place: bytes
+
+
+class Profits:
+    """Marks positions.  It remembers the fees that it has read, so that it reads each movement once."""
+
+    def __init__(self) -> None:
+        self._fees: dict[tuple[str, int, str], _BaseFees] = {}
+
+    async def of(self, reader: ExchangeReader, position: pb.Position, status: pb.InstrumentStatusResponse) -> Decimal:
+        """That of a position of the reader's account, in the quote asset; UnknownProfitError if there is none."""
+        if position.delisted != status.instrument.delisted:
+            raise UnknownProfitError("it was delisted and listed again")
+        if not status.last_price:
+            raise UnknownProfitError("it has no last price")
+        held, assets = Decimal(position.quantity), status.instrument.assets
+        if assets.fee_mode == pb.FEE_MODE_RECEIVED:
+            try:
+                held = EXACT.subtract(held, (await self._base_fees(reader, assets.base)).get(position.symbol, ZERO))
+            except GapError as error:
+                raise UnknownProfitError(f"its fees in {assets.base} are no longer in the journal") from error
+        return total(Decimal(position.cash), EXACT.multiply(held, Decimal(status.last_price)))
+
+    async def _base_fees(self, reader: ExchangeReader, asset: str) -> Mapping[str, Decimal]:
+        key = reader.cluster.id, reader.account, asset
+        paid, place = self._fees.get(key, _BaseFees({}, b""))
+        async with aclosing(reader.pages(reader.past_movements, asset=asset, since=0, after=place)) as pages:
+            async for page in pages:
+                # A copy: another request may be adding the same page.
+                paid = dict(paid)
+                for row in page.movements:
+                    # The fees that an account collects name their payer.
+                    if row.kind == pb.CHANGE_KIND_FEE and not row.HasField("other_account"):
+                        paid[row.symbol] = EXACT.subtract(paid.get(row.symbol, ZERO), Decimal(row.amount))
+                self._fees[key] = _BaseFees(paid, page.next)
+        return paid
+
+
+def traded(account: pb.AccountResponse) -> list[pb.Position]:
+    """The positions with a trade; the others have only limits."""
+    return [each for each in account.positions if Decimal(each.bought) or Decimal(each.sold)]
+
+
+def name_of(account: int, traders: Iterable[pb.TraderGrants]) -> str:
+    """Of the traders who are granted an account, the one with the fewest accounts: a gateway has many.  Or ``""``."""
+    owners = (each for each in traders if any(part.first <= account <= part.last for part in each.accounts))
+    sizes = ((sum(part.last + 1 - part.first for part in each.accounts), each.trader) for each in owners)
+    return min(sizes, default=(0, ""))[1]
+
+
+class Contest:
+    """Ranks ``accounts`` by their profits in ``asset``, by default the quote asset of the first instrument.
+
+    For ``quote``, see :func:`markets.market_of`.
+    """
+
+    def __init__(self, reader: ExchangeReader, accounts: Sequence[int], asset: str, quote: str) -> None:
+        self._reader = reader
+        self._accounts = accounts
+        self._asset = asset
+        self._quote = quote
+        self._profits = Profits()
+        self._computing = asyncio.Lock()
+        self._shared: Ranking | Exception | None = None
+        self._shared_until_s = 0.0
+
+    async def shared_ranking(self) -> Ranking:
+        """A recent ranking, which any number of viewers share.  They share a failure too, and do not queue for it."""
+        async with self._computing:
+            if self._shared is None or time.monotonic() >= self._shared_until_s:
+                began_s = time.monotonic()
+                try:
+                    self._shared = await self.ranking()
+                    pause_s = _SHARED_TIMES * (time.monotonic() - began_s)
+                except MatchEngineError as error:
+                    self._shared, pause_s = error, 0.0
+                self._shared_until_s = time.monotonic() + max(_SHARED_S, pause_s)
+            if isinstance(self._shared, Exception):
+                raise self._shared.with_traceback(None)
+            return self._shared
+
+    async def ranking(self) -> Ranking:
+        """The ranking now; RefusedError if no market is priced in its asset."""
+        symbols = dict.fromkeys(each.symbol for each in (await self._reader.instruments()).instruments)
+        statuses = {symbol: await self._reader.instrument_status(symbol) for symbol in symbols}
+        markets = [market_of(status.instrument, self._quote) for status in statuses.values()]
+        asset = self._asset or next((market.quote for market in markets), self._quote)
+        if markets and all(market.quote != asset for market in markets):
+            quotes = ", ".join(sorted({market.quote for market in markets}))
+            raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {quotes}")
+        left_out = {
+            symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
+            for symbol, status in statuses.items()
+            if not (status.rules.positions or status.instrument.delisted)
+        }
+        rates = _rates(asset, markets, statuses)
+        quote_of = {market.symbol: market.quote for market in markets}
+
+        async def profits_of(account: int) -> dict[str, Decimal]:
+            reader, found = self._reader.for_account(account), dict[str, Decimal]()
+            # One that is unknown has been listed during this ranking.
+            for position in (each for each in traded(await reader.account_status()) if each.symbol in statuses):
+                symbol, quote = position.symbol, quote_of[position.symbol]
+                try:
+                    if quote not in rates:
+                        raise UnknownProfitError(f"no market has a last price of {quote} against {asset}")
+                    profit = await self._profits.of(reader, position, statuses[symbol])
+                    found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, rates[quote]))
+                except UnknownProfitError as error:
+                    left_out.setdefault(symbol, str(error))
+            return found
+
+        profits: list[dict[str, Decimal]] = []
+        for start in range(0, len(self._accounts), _AT_ONCE):
+            profits += await asyncio.gather(*map(profits_of, self._accounts[start : start + _AT_ONCE]))
+        sums = (total(ZERO, *(value for symbol, value in each.items() if symbol not in left_out)) for each in profits)
+        decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
+        rounded = dict(zip(self._accounts, (f"{each:z.{decimals}f}" for each in sums), strict=True))
+        reasons = [f"{symbol}: {why}" for symbol, why in sorted(left_out.items())]
+        traders: Sequence[pb.TraderGrants] = ()
+        try:
+            traders = (await self._reader.grants()).traders
+        except ForbiddenError:
+            reasons.append("names: they need an administrator's certificate")
+        time_ns = max((status.exchange_time for status in statuses.values()), default=0)
+        return Ranking(asset, milliseconds(time_ns), _ranked(rounded, traders), reasons)
+
+
+def _rates(
+    asset: str, markets: Sequence[Market], statuses: Mapping[str, pb.InstrumentStatusResponse]
+) -> dict[str, Decimal]:
+    """What one of each asset is worth in ``asset``, by the first listed market between the two that has traded."""
+    rates = {asset: Decimal(1)}
+    for market in markets:
+        status = statuses[market.symbol]
+        if status.last_price and not status.instrument.delisted:
+            if market.quote == asset:
+                rates.setdefault(market.base, Decimal(status.last_price))
+            elif market.base == asset:
+                rates.setdefault(market.quote, EXACT.divide(1, Decimal(status.last_price)))
+    return rates
+
+
+def _decimals(market: Market) -> int:
+    """Enough for any profit in it but for fees in the base asset."""
+    return max(market.quote_decimals, sum(len(step.partition(".")[2]) for step in (market.tick_size, market.lot_size)))
+
+
+def _ranked(profits: Mapping[int, str], traders: Sequence[pb.TraderGrants]) -> list[Row]:
+    rows: list[Row] = []
+    for account, profit in sorted(profits.items(), key=lambda each: Decimal(each[1]), reverse=True):
+        rank = rows[-1].rank if rows and rows[-1].profit == profit else len(rows) + 1
+        rows.append(Row(rank, account, name_of(account, traders), profit))
+    return rows

@@ -1,0 +1,264 @@
+"""What operators have asked of the exchange, in words: every command of the journal that is not an order.
+
+Rules of this file.  The journal has a command as it was sent, and its reports.  They tell whether money has moved and
+whether a rule or a limit was refused.  Other commands have no reports, so all are worded as requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import aclosing, suppress
+from itertools import groupby
+from typing import Final, NamedTuple
+
+import msgspec
+
+from matchengine.exchange import layout, money_codec
+from matchengine.exchange.calendars import CalendarAction
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    CommandRecord,
+    batch_header,
+    unpack_commands,
+    unpack_definition,
+)
+from matchengine.exchange.decimals import format_amount, format_price, format_quantity, format_units
+from matchengine.exchange.full_reports import FullReport, unpack_full_reports
+from matchengine.exchange.grants import unpack_grants
+from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.movements import movements
+from matchengine.exchange.types import (
+    RULE_UNITS,
+    CommandType,
+    ExecType,
+    Limit,
+    Listing,
+    MovementKind,
+    Phase,
+    Rule,
+    Unit,
+)
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import Assets
+
+#: A key is not replicated.  The session that grants its account has this in its name, before the start of the key.
+FOR_KEY: Final = " key "
+
+_OF_TRADERS: Final = (
+    layout.KIND_ORDERS,
+    layout.KIND_TEXT_ORDERS,
+    layout.KIND_SESSIONS,
+    layout.KIND_SESSION_ORDERS,
+    layout.KIND_TRADERS,
+)
+_FORMATS: Final = {Unit.TICKS: format_price, Unit.LOTS: format_quantity, Unit.AMOUNT: format_amount}
+_LIMIT_UNITS: Final = {
+    Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
+    Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
+    Limit.MAX_POSITION: Unit.LOTS,
+}
+#: A search reads so many entries at a time, until it has found so many actions or has read so many bytes.
+_STEP_ENTRIES: Final = 256
+_ENOUGH_ACTIONS: Final = 100
+_ENOUGH_BYTES: Final = 8 << 20
+#: What a step counts for at least: even one without batches costs the node a call.
+_STEP_BYTES: Final = 128 << 10
+
+
+class Action(msgspec.Struct, frozen=True):
+    """A request in the log entry ``index``; ``who`` is the name of its session, and ``time`` is in nanoseconds."""
+
+    index: int
+    time: int
+    who: str
+    what: str
+
+
+def actions_in(entries: LogEntries) -> Iterator[Action]:
+    """Those in entries that were read with commands and reports."""
+    batches = iter(entries.batches)
+    for batch in batches:
+        parts = [batch]
+        while parts[-1].more:
+            parts.append(next(batches))
+        reports = b"".join(part.reports for part in parts)
+        who, _, key = batch.client.partition(FOR_KEY)
+        for what in CommandWords(entries.instruments, entries.assets, reports).of(batch.command):
+            yield Action(batch.index, batch.exchange_time, who, f"make key {key}, and {what}" if key else what)
+
+
+class Search(NamedTuple):
+    """The actions behind the index ``after``; ``since`` is the time of the oldest batch there, or 0.
+
+    With ``more``, the search has ended before it came to its beginning.
+    """
+
+    actions: list[Action]
+    after: int
+    since: int
+    more: bool
+
+
+async def latest_actions(reader: ExchangeReader, after: int, until: int) -> Search:
+    """Search back from the index ``until`` to ``after``, for a bounded amount of work, and as far as is kept."""
+    found: list[Action] = []
+    reached, since, size = until, 0, 0
+    while reached > after and len(found) < _ENOUGH_ACTIONS and size < _ENOUGH_BYTES:
+        start = max(after, reached - _STEP_ENTRIES)
+        async with aclosing(reader.drop_copy(after=start, until=reached, commands=True, gaps=True)) as stream:
+            read = [entries async for entries in stream]
+        batches = [batch for entries in read for batch in entries.batches]
+        found[:0] = (action for entries in read for action in actions_in(entries))
+        reached, since = start, batches[0].exchange_time if batches else since
+        size += max(_STEP_BYTES, sum(batch.ByteSize() for batch in batches))
+        if any(entries.complete_since for entries in read):
+            return Search(found, reached, since, more=False)
+    return Search(found, reached, since, more=reached > after)
+
+
+class CommandWords:
+    """Words for a command.  What ``instruments`` and ``assets`` lack is told in numbers and smallest units.
+
+    With the command's ``reports``, a request is marked if they show that it has had no effect.
+    """
+
+    def __init__(self, instruments: Mapping[int, Instrument], assets: Assets, reports: bytes | None = None) -> None:
+        self._instruments = instruments
+        self._assets = assets
+        self._reports = reports
+
+    def of(self, command: bytes) -> list[str]:
+        """A text for each request; none for orders, for what leaders send by themselves, and for malformed bytes."""
+        with suppress(ValueError):
+            header = batch_header(command)
+            if header.version == layout.VERSION and not header.reserved and header.kind not in _OF_TRADERS:
+                return [*self._texts(header.kind, header.count, command)]
+        return []
+
+    def _texts(self, kind: int, count: int, command: bytes) -> Iterator[str]:
+        body = command[BATCH_HEADER_BYTES:]
+        match kind:
+            case layout.KIND_INSTRUMENT:
+                yield _listing(command)
+            case layout.KIND_RULES if len(body) == count * layout.COMMAND.size:
+                yield from self._settings([*unpack_commands(body)])
+            case layout.KIND_GRANTS if grants := unpack_grants(command, count):
+                trader, ranges, is_grant = grants
+                accounts = " ".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
+                named = f"account{'' if accounts.isdigit() else 's'} {accounts}"
+                yield f"grant {named} to trader {trader}" if is_grant else f"revoke {named} from trader {trader}"
+            case layout.KIND_ASSET:
+                yield "add asset {} with {} decimals".format(*money_codec.unpack_asset(body))
+            case layout.KIND_INSTRUMENT_ASSETS:
+                named_assets = money_codec.unpack_naming(body)
+                base, quote = self._asset(named_assets.base), self._asset(named_assets.quote)
+                symbol = self._symbol(named_assets.instrument)
+                yield f"let {symbol} trade {base} for {quote}, with fees to account {named_assets.fee_account}"
+            case layout.KIND_FUNDING:
+                yield from self._fundings(money_codec.unpack_funding(body))
+            case layout.KIND_BUST:
+                yield from self._bust(*money_codec.unpack_bust(body))
+            case layout.KIND_CALENDAR if len(body) > 1:
+                yield from _calendar(CalendarAction(body[0]), body[2 : 2 + body[1]].decode("latin-1"), count)
+            case layout.KIND_TIME:
+                yield "set the exchange's time back to the clocks"
+
+    def _told(self) -> Iterator[FullReport]:
+        return unpack_full_reports(self._reports or b"")
+
+    def _marked(self, text: str, *, has_effect: bool) -> str:
+        return text if has_effect or self._reports is None else f"{text} (no effect)"
+
+    def _symbol(self, number: int) -> str:
+        return self._instruments[number].symbol if number in self._instruments else f"instrument {number}"
+
+    def _asset(self, number: int) -> str:
+        return self._assets[number].symbol if number in self._assets else f"asset {number}"
+
+    def _value(self, instrument: int, unit: Unit | None, value: int) -> str:
+        is_known = unit is not None and instrument in self._instruments and value > 0
+        return _FORMATS[unit](self._instruments[instrument], value) if unit and is_known else str(value)
+
+    # --- rules and limits ------------------------------------------------------------------
+
+    def _settings(self, records: Sequence[CommandRecord]) -> Iterator[str]:
+        """One text for the neighbours that concern one instrument or account."""
+        refused = {each.command for each in self._told() if each.exec_type == ExecType.REJECTED}
+        worded = [(*self._setting(record), place not in refused) for place, record in enumerate(records)]
+        for (start, has_effect), group in groupby(worded, lambda each: (each[0], each[2])):
+            yield self._marked(start + ", ".join(rest for _, rest, _ in group), has_effect=has_effect)
+
+    def _setting(self, record: CommandRecord) -> tuple[str, str]:
+        """The beginning of a text, which others may share, and its rest."""
+        number, value, account = record.instrument, record.price, f"account {record.account}"
+        symbol = self._symbol(number)
+        if record.type == CommandType.SET_LIMIT:
+            if (limit := Limit(record.side)) == Limit.BLOCKED:
+                return "block " if value else "unblock ", account
+            where, shown = f" in {symbol}" if number else "", self._value(number, _LIMIT_UNITS.get(limit), value)
+            return f"set limits of {account}{where}: ", f"{_words(limit)} {shown}"
+        if record.type != CommandType.SET_RULE:
+            return "cancel all orders in ", symbol
+        if (rule := Rule(record.side)) == Rule.PHASE:
+            return "halt " if value == Phase.HALTED else f"begin the phase {_words(Phase(value))} in ", symbol
+        shown = self._value(number, Unit.TICKS if rule == Rule.PRICE_STEP else RULE_UNITS.get(rule), value)
+        # Who knows the seed can tell what icebergs hide.
+        return f"set rules of {symbol}: ", _words(rule) if rule == Rule.REFRESH_SEED else f"{_words(rule)} {shown}"
+
+    # --- money -----------------------------------------------------------------------------
+
+    def _fundings(self, requests: Sequence[money_codec.FundingRequest]) -> Iterator[str]:
+        rows = [row for report in self._told() for row in movements(report)]
+        numbered = {(row.kind, row.source, row.number) for row in rows}
+        moved = {(row.kind, row.account, row.asset, abs(row.amount or row.reserved)) for row in rows}
+        for each in requests:
+            decimals = self._assets[each.asset].decimals if each.asset in self._assets else 0
+            funds = f"{format_units(each.amount, decimals)} {self._asset(each.asset)}"
+            account, name = f"account {each.account}", f"{each.source} {each.number}"
+            text = {
+                MovementKind.DEPOSIT: f"deposit {funds} in {account}",
+                MovementKind.TRANSFER: f"transfer {funds} from {account} to account {each.other_account}",
+                MovementKind.WITHDRAWAL_RESERVED: f"withdraw {funds} from {account}",
+                MovementKind.WITHDRAWAL_POSTED: f"post the withdrawal {name}",
+                MovementKind.WITHDRAWAL_VOIDED: f"void the withdrawal {name}",
+            }[MovementKind(each.kind)]
+            if each.number:
+                yield self._marked(text, has_effect=(each.kind, each.source, each.number) in numbered)
+            else:
+                yield self._marked(text, has_effect=(each.kind, each.account, each.asset, each.amount) in moved)
+
+    def _bust(self, fills: Sequence[FullReport], cover: int | None) -> Iterator[str]:
+        has_effect = any(each.exec_type == ExecType.TRADE_CANCEL for each in self._told())
+        covered = "" if cover is None else f", covered by account {cover}"
+        for fill in fills[:1]:
+            quantity = self._value(fill.instrument, Unit.LOTS, fill.last_qty)
+            price = self._value(fill.instrument, Unit.TICKS, fill.last_px)
+            terms = f"{quantity} {self._symbol(fill.instrument)} at {price}"
+            yield self._marked(f"bust trade {fill.trade_id} of {terms}{covered}", has_effect=has_effect)
+
+
+def _words(member: Rule | Limit | Phase) -> str:
+    return member.name.lower().replace("_", " ")
+
+
+def _listing(command: bytes) -> str:
+    found = unpack_definition(command)
+    name = f"instrument {found.symbol.decode(errors='replace')}"
+    tick, lot = (
+        format_units(found.tick_size, found.price_decimals),
+        format_units(found.lot_size, found.quantity_decimals),
+    )
+    return {
+        Listing.ADD: f"list {name} with tick {tick} and lot {lot}",
+        Listing.CHANGE: f"change {name} to tick {tick} and lot {lot}",
+        Listing.DELIST: f"delist {name}",
+    }[Listing(found.listing)]
+
+
+def _calendar(action: CalendarAction, name: str, instruments: int) -> Iterator[str]:
+    if action == CalendarAction.ASSIGN:
+        followed = f"calendar {name}" if name else "no calendar"
+        yield f"let {instruments} instrument{'s' * (instruments != 1)} follow {followed}"
+    elif action != CalendarAction.EXTEND:
+        yield f"{action.name.lower()} calendar {name}"
