@@ -18,12 +18,11 @@ from matchengine.cli.options import (
     Json,
     Tls,
     WebKeys,
-    account_range,
     whole,
 )
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
-from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange, account_range
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
 from matchengine.gateways.web.signatures import ApiKey, parse_public_key

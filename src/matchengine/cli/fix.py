@@ -13,11 +13,11 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.logs import log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
-from matchengine.gateways.fix.settings import MAX_ACCOUNT, SessionSettings
-from matchengine.gateways.fix.settings_file import read_sessions
+from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, MAX_ACCOUNT, SessionSettings
+from matchengine.gateways.fix.settings_file import check_client, read_sessions
 from matchengine.replication.config import check_address, is_loopback
+from matchengine.util.user_files import read_toml
 
 #: New objects between two collections.  With Python's 700, the messages in flight are visited again and again.
 _GC_THRESHOLD: Final = 50_000
@@ -28,7 +28,7 @@ def fix(
     session: Annotated[Sequence[str], Parameter(negative="")] = (),
     config: str = "",
     listen: str = "127.0.0.1:9878",
-    comp_id: str = "MATCHENGINE",
+    comp_id: str = DEFAULT_COMP_ID,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     client_tls: str = "",
@@ -49,6 +49,7 @@ def fix(
         A client that may log on, and the account for which it trades: its SenderCompID, `=` and the account's number.
     config
         A TOML file with a table such as `[sessions.ALICE]` for each client: its account, password, schedule and more.
+        Or a venue file, whose accounts have sessions.
     listen
         host:port for the clients.
     comp_id
@@ -85,21 +86,25 @@ async def _serve(config: GatewayConfig) -> None:
 
 def _sessions(options: Sequence[str], config: str, comp_id: str) -> dict[str, SessionSettings]:
     """The sessions of the file and of the options, by the CompIDs of their clients."""
-    given = [(f"{config}: sessions.", *each) for each in read_sessions(config).items()] if config else []
+    given = [(f"{config}: sessions.", *each) for each in _in_file(config).items()] if config else []
     given += [("--session ", *_parse(text)) for text in options]
     sessions: dict[str, SessionSettings] = {}
     for place, client, settings in given:
         if client in sessions:
             raise ValueError(f"{place}{client}: this client is there twice")
-        if not (client and is_session_name(f"{comp_id}/{client}")):
-            raise ValueError(
-                f"{place}{client}: with --comp-id {comp_id} it has more than {MAX_NAME_BYTES - 1} characters, "
-                "none, or some that are not printable ASCII"
-            )
+        check_client(place, client, comp_id)
         sessions[client] = settings
     if not sessions:
         raise ValueError("there is no client; give --session ALICE=1 or --config FILE")
     return sessions
+
+
+def _in_file(path: str) -> dict[str, SessionSettings]:
+    if "accounts" not in read_toml(path):
+        return read_sessions(path)
+    from matchengine.tools.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
+
+    return read_venue(path).sessions
 
 
 def _parse(text: str) -> tuple[str, SessionSettings]:

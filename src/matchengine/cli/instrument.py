@@ -14,7 +14,6 @@ from matchengine.cli.instrument_assets import (
     FeeMode,
     MaxFee,
     QuoteAsset,
-    assets_of,
     given_assets,
     require_both,
 )
@@ -24,6 +23,7 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import assets_of
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Final, Literal, TypeAlias
+from typing import Annotated, Any, Literal, TypeAlias
 
 from cyclopts import Parameter
 
 from matchengine.cli.options import whole
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.types import WHOLE_RATE
-from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.arguments import ASSET_OPTIONS
 
 BaseAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
 QuoteAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that it is paid with. Neither ever changes.")]
@@ -26,20 +26,10 @@ FeeAccount: TypeAlias = Annotated[
     int | None, whole(0, LAST_ACCOUNT), Parameter(help="It gets the fees, and pays the rebates; at first 0.")
 ]
 
-_NAMES: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
-
 
 def given_assets(options: dict[str, Any]) -> dict[str, Any]:
     """Those of a command's options that are about assets, and were given."""
-    return {name: options[name] for name in _NAMES if options[name] is not None}
-
-
-def assets_of(instrument: pb.Instrument) -> dict[str, Any]:
-    """The same for what an instrument has."""
-    if not instrument.HasField("assets"):
-        return {}
-    found = {name: getattr(instrument.assets, name) for name in _NAMES}
-    return found | {"fee_mode": "received" if found["fee_mode"] == pb.FEE_MODE_RECEIVED else "quote"}
+    return {name: options[name] for name in ASSET_OPTIONS if options[name] is not None}
 
 
 def require_both(symbol: str, assets: dict[str, Any]) -> None:

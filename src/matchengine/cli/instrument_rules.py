@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
-from typing import Annotated, Any, Final, Literal, TypeAlias, cast
+from typing import Annotated, Any, Final, TypeAlias, cast
 
 from cyclopts import Parameter
 from rich.table import Table
@@ -16,7 +15,6 @@ from matchengine.cli.instrument_assets import (
     FeeMode,
     MaxFee,
     QuoteAsset,
-    assets_of,
     given_assets,
     require_both,
 )
@@ -24,27 +22,21 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, moment, to_json
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import RuleArguments
+from matchengine.venue.client.arguments import (
+    RULE_RANGES,
+    PhaseName,
+    RuleArguments,
+    assets_of,
+    phase_of,
+    time_of_day_ns,
+)
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 _SECOND_NS: Final = 10**9
-_DAY_S: Final = 86_400
-
-PhaseName: TypeAlias = Literal[
-    "continuous", "pre-open", "opening-auction", "closing-auction", "closed", "halted", "volatility-auction"
-]
 
 
 def _time_of_day(_: Any, tokens: Any) -> int:
-    """Nanoseconds since midnight; 0 for ``never``."""
-    text = tokens[0].value
-    if text == "never":
-        return 0
-    found = re.fullmatch(r"([0-9]{2}):([0-5][0-9])(?::([0-5][0-9]))?", text, re.ASCII)
-    seconds = int(found[1]) * 3600 + int(found[2]) * 60 + int(found[3] or 0) if found else -1
-    if not 0 <= seconds <= _DAY_S:
-        raise ValueError(f"{text[:40]!r} is not a time such as 09:30, nor `never`")
-    return (seconds or _DAY_S) * _SECOND_NS
+    return time_of_day_ns(tokens[0].value)
 
 
 TimeOfDay: TypeAlias = Annotated[int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day))]
@@ -66,10 +58,10 @@ def set_(
     static_band: str | None = None,
     reference_price: str | None = None,
     cancel_beyond_band: bool | None = None,
-    auction_time: Annotated[int | None, whole(0, _DAY_S)] = None,
+    auction_time: Annotated[int | None, whole(*RULE_RANGES["auction_time"])] = None,
     positions: bool | None = None,
-    maker_fee: Annotated[int | None, whole(-(10**6), 10**6)] = None,
-    taker_fee: Annotated[int | None, whole(0, 10**6)] = None,
+    maker_fee: Annotated[int | None, whole(*RULE_RANGES["maker_fee"])] = None,
+    taker_fee: Annotated[int | None, whole(*RULE_RANGES["taker_fee"])] = None,
     base: BaseAsset = None,
     quote: QuoteAsset = None,
     fee_mode: FeeMode = None,
@@ -78,10 +70,10 @@ def set_(
     pro_rata: bool | None = None,
     min_share: str | None = None,
     top_order: bool | None = None,
-    price_digits: Annotated[int | None, whole(0, 19)] = None,
+    price_digits: Annotated[int | None, whole(*RULE_RANGES["price_digits"])] = None,
     price_steps: str | None = None,
     reprice_post_only: bool | None = None,
-    refresh_seed: Annotated[int | None, whole(0, 2**63 - 1)] = None,
+    refresh_seed: Annotated[int | None, whole(*RULE_RANGES["refresh_seed"])] = None,
     anonymous: bool | None = None,
     continuous_at: TimeOfDay = None,
     pre_open_at: TimeOfDay = None,
@@ -171,7 +163,7 @@ def set_(
     given, fields = dict(locals()), pb.InstrumentRules.DESCRIPTOR.fields_by_name
     rules = {name: value for name, value in given.items() if name in fields and value is not None}
     if phase is not None:
-        rules["phase"] = pb.Phase.Value(f"PHASE_{phase.upper().replace('-', '_')}")
+        rules["phase"] = phase_of(phase)
     if auction_time is not None:
         rules["auction_time"] = auction_time * _SECOND_NS
     assets = given_assets(given)

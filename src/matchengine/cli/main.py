@@ -38,6 +38,8 @@ app = App(
     result_action="return_value",
 )
 for _name, _place in {
+    "init": "venue_file:init",
+    "apply": "venue_file:apply",
     "node": "node:app",
     "member": "member:app",
     "raftadmin": "raftadmin:raftadmin",

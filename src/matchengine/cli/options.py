@@ -9,7 +9,7 @@ from typing import Annotated, TypeAlias
 from cyclopts import Parameter, Token
 
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
-from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.exchange.grants import LAST_ACCOUNT, account_range
 from matchengine.exchange.layout import MAX_ACCOUNTS
 
 DEFAULT_ADDRESSES = "127.0.0.1:50051"
@@ -59,13 +59,6 @@ def whole(low: int | None = None, high: int | None = None, name: str = "") -> Pa
 
     converter: Callable[..., int] = convert
     return Parameter(converter=converter)
-
-
-def account_range(text: str) -> tuple[int, int] | None:
-    """The first and the last account of ``7`` or ``100-199``; None for another text."""
-    parts = text.split("-")
-    is_valid = all(part.isascii() and part.isdigit() and len(part) <= 10 and int(part) < 2**32 for part in parts)
-    return (int(parts[0]), int(parts[-1])) if is_valid and len(parts) <= 2 else None
 
 
 def parse_accounts(text: str) -> range:

@@ -257,3 +257,10 @@ def _others(ranges: list[AccountRange]) -> list[AccountRange]:
     """All accounts that are not in ``ranges``, which are joined."""
     lasts, firsts = [-1, *(last for _, last in ranges)], [*(first for first, _ in ranges), LAST_ACCOUNT + 1]
     return [(last + 1, first - 1) for last, first in zip(lasts, firsts, strict=True) if last + 1 < first]
+
+
+def account_range(text: str) -> AccountRange | None:
+    """The first and the last account of ``7`` or ``100-199``; None for another text."""
+    parts = text.split("-")
+    is_valid = all(part.isascii() and part.isdigit() and len(part) <= 10 and int(part) < 2**32 for part in parts)
+    return (int(parts[0]), int(parts[-1])) if is_valid and len(parts) <= 2 else None

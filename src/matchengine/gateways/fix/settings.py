@@ -51,6 +51,7 @@ class SessionSchedule(NamedTuple):
 # --- settings ------------------------------------------------------------------------------
 
 MAX_ACCOUNT: Final = 2**32 - 1
+DEFAULT_COMP_ID: Final = "MATCHENGINE"
 
 
 @dataclass(frozen=True)

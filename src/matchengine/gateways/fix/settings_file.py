@@ -9,6 +9,7 @@ from datetime import UTC, time
 from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.exchange.types import SelfTrade
 from matchengine.gateways.fix.settings import DAYS, MAX_ACCOUNT, SessionSchedule, SessionSettings
 from matchengine.util.user_files import read_toml
@@ -23,26 +24,36 @@ def read_sessions(path: str) -> dict[str, SessionSettings]:
     if content or not (tables and isinstance(tables, dict)):
         found = f"{next(iter(content))} is not a known key" if content else "there is no session"
         raise ValueError(f"{path}: {found}; each client has a table such as [sessions.ALICE]")
-    return {comp_id: _settings(f"{path}: sessions.{comp_id}", table) for comp_id, table in tables.items()}
+    return {comp_id: parse_session(f"{path}: sessions.{comp_id}.", table) for comp_id, table in tables.items()}
 
 
-def _settings(place: str, table: object) -> SessionSettings:
+def check_client(place: str, client: str, comp_id: str) -> None:
+    """Raise ValueError, whose text begins with ``place``, unless a client can have this CompID at a gateway."""
+    if not (client and is_session_name(f"{comp_id}/{client}")):
+        raise ValueError(
+            f"{place}{client}: with --comp-id {comp_id} it has more than {MAX_NAME_BYTES - 1} characters, "
+            "none, or some that are not printable ASCII"
+        )
+
+
+def parse_session(place: str, table: object) -> SessionSettings:
+    """The settings in a table.  The text of a ValueError begins with ``place`` and the key."""
     if not isinstance(table, dict):
-        raise ValueError(f"{place} is not a table; each client has one such as [sessions.ALICE]")  # noqa: TRY004 - input
+        raise ValueError(f"{place[:-1]} is not a table; each client has one such as [sessions.ALICE]")  # noqa: TRY004 - input
     values: dict[str, Any] = {}
     for key, value in table.items():
         if key not in _PARSERS:
-            raise ValueError(f"{place}.{key} is not one of {', '.join(_PARSERS)}")
+            raise ValueError(f"{place}{key} is not one of {', '.join(_PARSERS)}")
         try:
             values[key] = _PARSERS[key](value)
         except ValueError as rule:
             shown = "" if key == "password" else f" = {value!r}" if isinstance(value, str) else f" = {value}"
-            raise ValueError(f"{place}.{key}{shown} {rule}") from None
+            raise ValueError(f"{place}{key}{shown} {rule}") from None
     if "account" not in values:
-        raise ValueError(f"{place}.account is missing")
+        raise ValueError(f"{place}account is missing")
     for key, needed in _NEEDS:
         if key in values and needed not in values:
-            raise ValueError(f"{place}.{needed} is missing; {key} needs it")
+            raise ValueError(f"{place}{needed} is missing; {key} needs it")
     if "start_time" in values:
         days = (values.pop("start_day"), values.pop("end_day")) if "start_day" in values else None
         times = values.pop("start_time"), values.pop("end_time")
@@ -107,6 +118,7 @@ _PARSERS: Final[Mapping[str, Callable[[object], object]]] = {
     "end_day": _day,
     "time_zone": _time_zone,
 }
+SESSION_KEYS: Final = tuple(_PARSERS)
 #: Keys, and others without which they would have no effect.
 _NEEDS: Final = (
     ("start_time", "end_time"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 import re
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, Required, TypeAlias, TypedDict
+from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast
 
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -13,6 +13,20 @@ from matchengine.v1 import exchange_pb2 as pb
 Time: TypeAlias = datetime | int
 #: A length of time, nanoseconds, or a number with s, m, h, d or w, such as "5m".
 Duration: TypeAlias = timedelta | int | str
+PhaseName: TypeAlias = Literal[
+    "continuous", "pre-open", "opening-auction", "closing-auction", "closed", "halted", "volatility-auction"
+]
+
+#: The rules that people write as whole numbers, with the lowest and the highest; ``auction_time`` is in seconds there.
+RULE_RANGES: Final = {
+    "auction_time": (0, 86_400),
+    "maker_fee": (-(10**6), 10**6),
+    "taker_fee": (0, 10**6),
+    "price_digits": (0, 19),
+    "refresh_seed": (0, 2**63 - 1),
+}
+#: The arguments of ``set_assets``.
+ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _DURATION: Final = re.compile(r"([0-9]{1,9})([smhdw])")
@@ -138,6 +152,30 @@ class ReportArguments(PageArguments, total=False):
     executions: bool
     #: In the place of the reader's account.  With certificates, only administrators may ask.
     all_accounts: bool
+
+
+def assets_of(instrument: pb.Instrument) -> dict[str, Any]:
+    """The arguments of ``set_assets`` that an instrument has; none without assets."""
+    if not instrument.HasField("assets"):
+        return {}
+    found = {name: getattr(instrument.assets, name) for name in ASSET_OPTIONS}
+    return found | {"fee_mode": "received" if found["fee_mode"] == pb.FEE_MODE_RECEIVED else "quote"}
+
+
+def phase_of(name: PhaseName) -> pb.Phase:
+    """The phase with a name that people write."""
+    return cast("pb.Phase", pb.Phase.Value(f"PHASE_{name.upper().replace('-', '_')}"))
+
+
+def time_of_day_ns(text: str) -> int:
+    """Nanoseconds since midnight, which itself counts as 24:00; 0 for ``never``."""
+    if text == "never":
+        return 0
+    found = re.fullmatch(r"([0-9]{2}):([0-5][0-9])(?::([0-5][0-9]))?", text, re.ASCII)
+    seconds = int(found[1]) * 3600 + int(found[2]) * 60 + int(found[3] or 0) if found else -1
+    if not 0 <= seconds <= _UNITS_S["d"]:
+        raise ValueError(f"{text[:40]!r} is not a time such as 09:30, nor `never`")
+    return (seconds or _UNITS_S["d"]) * 10**9
 
 
 def set_client_id(message: Any, prefix: str, name: int | str) -> None:

@@ -1,0 +1,146 @@
+"""``matchengine init`` and ``matchengine apply``."""
+
+from __future__ import annotations
+
+import sys
+from itertools import groupby
+from pathlib import Path
+from typing import Annotated, Literal
+
+from cyclopts import Parameter
+
+from matchengine.cli.exits import Exit, complain
+from matchengine.cli.loop import run
+from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
+from matchengine.errors import RefusedError
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.venue_file import plan as planning
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.util.printable import json_line, printable
+from matchengine.util.user_files import expand_home
+
+_DEFAULT_FILE = Path("venue.toml")
+
+
+def init(
+    example: Literal["crypto", "stocks", "class"] = "crypto", file: Path = _DEFAULT_FILE, /, *, json: Json = False
+) -> int:
+    """Write a commented venue file, for `matchengine up` and `matchengine apply`.
+
+    Example: `matchengine init class`
+
+    Parameters
+    ----------
+    example
+        A crypto spot market, a stock market with auctions, or a class of 30 with a ranking.
+    file
+        The new file. One that exists is never replaced.
+
+    """
+    try:
+        with open(expand_home(file), "xb") as new:
+            new.write(EXAMPLES[example].read_bytes())
+    except FileExistsError:
+        raise RefusedError(f"{file} exists, and stays; name another file: `matchengine init {example} FILE`") from None
+    except OSError as error:
+        raise ValueError(f"{file}: cannot be written: {error.strerror}") from None
+    print(json_line({"file": str(file)}) if json else printable(f"wrote {file}; `matchengine up {file}` starts it"))
+    return Exit.OK
+
+
+def apply(
+    file: Path = _DEFAULT_FILE,
+    /,
+    *,
+    yes: Flag = False,
+    dry_run: Flag = False,
+    addresses: Addresses = "",
+    keys: Annotated[Path | None, Parameter(env_var="MATCHENGINE_WEB_KEYS")] = None,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Bring a running cluster to a venue file: show the difference, ask, and make the changes.
+
+    Example: `matchengine apply venue.toml --dry-run`
+
+    It is safe to repeat and to interrupt, never funds twice, and removes nothing. Without `--addresses`, the cluster is
+    the one that `matchengine up` starts for this file. See docs/venue.md.
+
+    Exit code 1: something cannot be changed, or the answer was no; 2: a mistake in the file, or nobody to ask.
+
+    Parameters
+    ----------
+    file
+        The venue file; `matchengine init` writes one.
+    yes
+        Do not ask. This is required without a terminal.
+    dry_run
+        Only show the difference.
+    keys
+        File with the keys of web clients. The default is that of `matchengine up` if there is one, otherwise
+        `web-keys.json`.
+
+    """
+    venue = read_venue(file)
+    keys = keys or (venue.up.keys if venue.up.directory.is_dir() else DEFAULT_WEB_KEYS)
+    plan = run(planning.plan(venue, addresses or _addresses_of(venue), keys, tls))
+    if not json:
+        _show(plan)
+    code, made = Exit.FAILED if plan.obstacles else Exit.OK, []
+    may_apply = bool(plan.changes) and not (dry_run or plan.obstacles)
+    if may_apply and not yes:
+        code = _ask(plan, json=json)
+    if is_applied := may_apply and code == Exit.OK:
+        before = set(planning.keys_of(venue, keys))
+        run(planning.apply(plan))
+        made = [key for key in planning.keys_of(venue, keys) if key not in before and key not in venue.keys]
+    if json:
+        changes = [{"subject": each.subject, "change": each.text} for each in plan.changes]
+        result = {"changes": changes, "notes": plan.notes, "obstacles": plan.obstacles, "applied": is_applied}
+        print(json_line(result | {"keys": [*map(_key_row, made)]}))
+    elif is_applied:
+        print("done" + printable(f"; new keys, in {keys.absolute()}:") * bool(made))
+        for key in made:
+            print(
+                f"{key.trader or key.operator}\n  API key  {key.key}" + f"\n  secret   {key.secret}" * bool(key.secret)
+            )
+    for obstacle in plan.obstacles:
+        complain(obstacle)
+    if plan.obstacles:
+        complain("nothing was changed")
+    return code
+
+
+def _addresses_of(venue: VenueFile) -> str:
+    if not venue.up.port:
+        raise ValueError(f"{venue.path} has port = 0; give --addresses, as `matchengine up` has printed them")
+    host = DEFAULT_ADDRESSES.rpartition(":")[0]
+    return ",".join(f"{host}:{venue.up.port + place}" for place in range(venue.up.nodes))
+
+
+def _show(plan: planning.Plan) -> None:
+    for subject, changes in groupby(plan.changes, lambda change: change.subject):
+        print(printable(subject), *(printable(each.text) for each in changes), sep="\n  ")
+    for note in plan.notes:
+        print(printable(f"note: {note}"))
+    if not (plan.changes or plan.obstacles):
+        print("nothing to do")
+    sys.stdout.flush()
+
+
+def _ask(plan: planning.Plan, *, json: bool) -> Exit:
+    # With JSON, nobody has seen the difference yet.
+    if json or not sys.stdin.isatty():
+        complain("nothing was changed; --yes makes the changes, and --dry-run only shows them")
+        return Exit.USAGE
+    print(f"Make these changes at {plan.addresses}? [y/N] ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() in ("y", "yes"):
+        return Exit.OK
+    complain("nothing was changed")
+    return Exit.FAILED
+
+
+def _key_row(key: ApiKey) -> dict[str, object]:
+    owner = {"operator": key.operator} if key.operator else {"account": key.account, "trader": key.trader}
+    return {**owner, "apiKey": key.key, "secret": key.secret}

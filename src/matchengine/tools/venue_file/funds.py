@@ -1,0 +1,54 @@
+"""What a venue file has deposited in an account.
+
+Rules of this file.  Each asset of each account has a source of its own, which depends on nothing else.  The cluster
+executes each number of a source once for ever (``docs/money.md``), so runs that know of the same deposits send the same
+next number, and only one of them moves money.  A deposit is planned only if all before it are known.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from contextlib import aclosing, suppress
+from decimal import Context, Decimal
+from typing import Final
+
+from matchengine.errors import GapError
+from matchengine.exchange.money_codec import MAX_NAME_BYTES
+from matchengine.venue.client.exchange import ExchangeReader
+
+#: An amount has up to 38 digits, and by default 28 are kept.
+_EXACT: Final = Context(prec=40)
+
+
+def source_of(account: int, asset: str) -> str:
+    """The source, such as ``v7:USDT``.  It must never change: clusters know by it what is funded."""
+    name = f"v{account}:{asset}"
+    return name if len(name) <= MAX_NAME_BYTES else f"v:{hashlib.sha256(name.encode()).hexdigest()}"[:MAX_NAME_BYTES]
+
+
+async def deposited(reader: ExchangeReader, account: int, asset: str, next_number: int) -> str | None:
+    """The sum of the source's deposits before its next number; None if the journal lacks one of them."""
+    source, total, found = source_of(account, asset), Decimal(0), 1
+    if next_number == 1:
+        return "0"
+    with suppress(GapError):
+        async with aclosing(reader.pages(reader.for_account(account).past_movements, asset=asset)) as pages:
+            async for page in pages:
+                for row in page.movements:
+                    if (row.source, row.number) == (source, found):
+                        total, found = _EXACT.add(total, Decimal(row.amount)), found + 1
+                        if found == next_number:
+                            return _text(total)
+                # The first deposit comes before the account's trades, of which there may be millions to read in vain.
+                if page.complete_since and found == 1:
+                    break
+    return None
+
+
+def difference(wanted: str, paid: str) -> str:
+    """One amount less another."""
+    return _text(_EXACT.subtract(Decimal(wanted), Decimal(paid)))
+
+
+def _text(amount: Decimal) -> str:
+    return format(_EXACT.normalize(amount), "f")

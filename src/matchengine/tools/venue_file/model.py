@@ -1,0 +1,99 @@
+"""What a venue file declares, checked, and with numbers spelt as the exchange spells them.
+
+Rules of this file.  A dictionary of settings has only what the file names; all else stays as the cluster has it.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.replay.replay import RecordingFormat
+
+#: The accounts from here on are those of the order flow.
+FIRST_FLOW_ACCOUNT: Final = 1_000_000_000
+
+
+class UpSettings(msgspec.Struct, frozen=True):
+    """The table ``[venue]``.  A port of 0 stands for a free one."""
+
+    nodes: int
+    directory: Path
+    #: Of the first node.
+    port: int
+    web: str
+    fix: str
+    #: Accounts as in ``matchengine web --ranking``, or "".
+    ranking: str
+    ranking_asset: str
+    https: Path | None
+    insecure: bool
+
+    @property
+    def keys(self) -> Path:
+        """The key file."""
+        return self.directory / "web-keys.json"
+
+
+class SimulatedFlow(msgspec.Struct, frozen=True):
+    """Simulated traders, with the options of ``matchengine market``; ``volatility`` is in percent."""
+
+    price: str
+    volatility: float
+    rate: int
+    seed: int
+    #: For how long the market has traded before its first start.
+    past_s: int
+
+
+class RecordedFlow(msgspec.Struct, frozen=True):
+    """A recording that ``matchengine replay`` reads, played ``speed`` times as fast as it was made."""
+
+    path: Path
+    format: RecordingFormat
+    speed: float
+
+
+class InstrumentEntry(msgspec.Struct, frozen=True):
+    """An instrument.  ``assets`` and ``rules`` are arguments of the client's ``set_assets`` and ``set_rules``."""
+
+    symbol: str
+    tick: str
+    lot: str
+    assets: dict[str, Any]
+    rules: dict[str, Any]
+    #: "" for no calendar; None if the file does not say.
+    calendar: str | None
+    flow: SimulatedFlow | RecordedFlow | None
+
+
+class AccountEntry(msgspec.Struct, frozen=True):
+    """One account, which is granted to the trader ``name``."""
+
+    name: str
+    number: int
+    #: What is deposited in all, by asset.
+    funds: dict[str, str]
+    #: Arguments of the client's ``set_limits`` by symbol; "" has those for all instruments.
+    limits: dict[str, dict[str, Any]]
+
+
+class VenueFile(msgspec.Struct, frozen=True):
+    """A whole file.  A table with a ``count`` has become so many accounts, keys and sessions."""
+
+    path: Path
+    up: UpSettings
+    #: Decimals by symbol.
+    assets: dict[str, int]
+    #: Arguments of the client's ``set_calendar`` by name.
+    calendars: dict[str, dict[str, Any]]
+    instruments: tuple[InstrumentEntry, ...]
+    accounts: tuple[AccountEntry, ...]
+    #: Of accounts and operators.  One whose ``key`` is empty is made once, with a secret unless it has a public key.
+    keys: tuple[ApiKey, ...]
+    #: By the SenderCompIDs of the clients.
+    sessions: dict[str, SessionSettings]

@@ -1,0 +1,326 @@
+"""Reads a venue file, and finds its mistakes without a cluster."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, Final, get_args, get_type_hints
+
+from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, is_name
+from matchengine.exchange.funding import MAX_SOURCES
+from matchengine.exchange.grants import LAST_ACCOUNT, account_range
+from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.exchange.types import MAX_INT64, WHOLE_RATE
+from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, SessionSettings
+from matchengine.gateways.fix.settings_file import SESSION_KEYS, check_client, parse_session
+from matchengine.gateways.web.keys import check_key
+from matchengine.gateways.web.signatures import ApiKey, parse_public_key
+from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.config import check_address, is_loopback
+from matchengine.tools.demo.agents import MIN_COMMANDS
+from matchengine.tools.replay.replay import RecordingFormat
+from matchengine.tools.venue_file.model import (
+    FIRST_FLOW_ACCOUNT,
+    AccountEntry,
+    InstrumentEntry,
+    RecordedFlow,
+    SimulatedFlow,
+    UpSettings,
+    VenueFile,
+)
+from matchengine.tools.venue_file.rehearsal import Rehearsal
+from matchengine.tools.venue_file.tables import Table, read_table
+from matchengine.util.user_files import expand_home, read_text
+from matchengine.venue.client.arguments import (
+    ASSET_OPTIONS,
+    RULE_RANGES,
+    LimitArguments,
+    PhaseName,
+    RuleArguments,
+    duration_ns,
+    phase_of,
+    time_of_day_ns,
+)
+from matchengine.venue.server.instrument_rules import parse_step
+from matchengine.venue.trading_days import TradingDays
+
+#: The commented examples by their names.
+EXAMPLES: Final = {name: Path(__file__).parent / "examples" / f"{name}.toml" for name in ("crypto", "stocks", "class")}
+#: Of a whole file, and so of a ``count``.
+MAX_ACCOUNTS: Final = 1000
+_MAX_PAST_DAYS: Final = 30
+_SECOND_NS: Final = 10**9
+
+_RULES: Final = get_type_hints(RuleArguments)
+_LIMITS_IN_ONE: Final = tuple(name for name, kind in get_type_hints(LimitArguments).items() if kind is str)
+_COUNTS: Final = {"group": LAST_ACCOUNT, "max_orders": MAX_INT64, "max_rate": MAX_INT64}
+_FEES: Final = ("maker_fee", "taker_fee")
+_MILLIONTHS: Final = " of millionths (1000 is 0.1 %)"
+_UNITS: Final = {**dict.fromkeys(_FEES, _MILLIONTHS), "auction_time": " of seconds"}
+
+
+def read_venue(path: str | Path) -> VenueFile:
+    """What a file declares; InputError names the line, the key, the value and the rule of its first mistake."""
+    return _Reader(Path(expand_home(path))).venue()
+
+
+class _Reader:
+    """Reads the sections of a file, each after those to which it can refer."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._exchange = Rehearsal()
+        self._assets: dict[str, int] = {}
+        self._calendars: dict[str, dict[str, Any]] = {}
+        self._instruments: dict[str, InstrumentEntry] = {}
+        self._accounts: dict[str, AccountEntry] = {}
+        #: Who has the number of an account.
+        self._holders: dict[int, str] = {}
+        self._keys: list[ApiKey] = []
+        self._sessions: dict[str, SessionSettings] = {}
+
+    def venue(self) -> VenueFile:
+        top = read_table(self._path)
+        sections = {
+            "assets": self._asset,
+            "calendars": self._calendar,
+            "instruments": self._instrument,
+            "accounts": self._account,
+            "operators": self._operator,
+        }
+        top.allow("venue", *sections)
+        if not top.values:
+            raise ValueError(f"{self._path}: declares nothing; `matchengine init` writes an example")
+        for section, read in sections.items():
+            for table in top.tables(section):
+                read(table)
+        up = _up_settings(top.table("venue"), self._path, self._assets)
+        entries = tuple(self._instruments.values()), tuple(self._accounts.values())
+        return VenueFile(self._path, up, self._assets, self._calendars, *entries, tuple(self._keys), self._sessions)
+
+    def _asset(self, table: Table) -> None:
+        table.allow("decimals")
+        self._assets[table.name] = table.whole("decimals", 0, MAX_DECIMALS)
+        with table.checking():
+            self._exchange.add_asset(table.name, self._assets[table.name])
+
+    def _calendar(self, table: Table) -> None:
+        table.allow(*TradingDays.FIELDS)
+        if len(self._calendars) == MAX_CALENDARS:
+            raise table.mistake("", f"an exchange has at most {MAX_CALENDARS} calendars")
+        if not is_name(table.name):
+            raise table.mistake("", f"a name has 1 to {MAX_NAME_BYTES} printable ASCII characters without spaces")
+        with table.checking():
+            self._calendars[table.name] = TradingDays(table.values).fields()
+
+    # --- instruments -------------------------------------------------------------------------
+
+    def _instrument(self, table: Table) -> None:
+        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow")
+        symbol, steps = table.name, {"tick": table.decimal("tick", "0.01"), "lot": table.decimal("lot", "1")}
+        with table.checking():
+            for key, step in steps.items():
+                parse_step(key, step)
+            tick, lot = self._exchange.add_instrument(symbol, *steps.values())
+        # The page and the ranking show positions.
+        rules = {"positions": True} | {key: _rule(table, key) for key in table if key in _RULES}
+        assets = self._assets_of(table, rules)
+        for key, value in rules.items():
+            with table.checking(key, f"; the tick is {tick}, and the lot {lot}" if isinstance(value, str) else ""):
+                rules[key] = self._exchange.set_rule(symbol, key, value)
+        _check_together(table, rules)
+        calendar = table.text("calendar") if "calendar" in table else None
+        if calendar:
+            table.require_declared("calendar", calendar, self._calendars, "calendars")
+        flow = self._flow(table.table("flow"), symbol, tick) if "flow" in table else None
+        self._instruments[symbol] = InstrumentEntry(symbol, tick, lot, assets, rules, calendar, flow)
+
+    def _assets_of(self, table: Table, rules: dict[str, Any]) -> dict[str, Any]:
+        if not any(key in table for key in ASSET_OPTIONS):
+            return {}
+        base, quote = table.text("base"), table.text("quote")
+        table.require_declared("base", base, self._assets, "assets")
+        table.require_declared("quote", quote, self._assets, "assets")
+        mode = table.choice("fee_mode", ("quote", "received"), "quote")
+        max_fee = table.whole("max_fee", 0, WHOLE_RATE, max(0, *(rules.get(fee, 0) for fee in _FEES)), _MILLIONTHS)
+        table.whole("fee_account", 0, LAST_ACCOUNT, 0)
+        with table.checking():
+            self._exchange.set_assets(table.name, base, quote, mode, max_fee)
+        return {key: table.values[key] for key in ASSET_OPTIONS if key in table}
+
+    def _flow(self, table: Table, symbol: str, tick: str) -> SimulatedFlow | RecordedFlow:
+        if "file" in table:
+            table.allow("file", "format", "speed")
+            form = table.choice("format", get_args(RecordingFormat), "csv")
+            return RecordedFlow(table.file("file"), form, table.real("speed", 0.001, 1_000_000, 1))
+        table.allow("price", "volatility", "rate", "seed", "past", "file")
+        with table.checking("price", f"; the tick is {tick}"):
+            price = self._exchange.price(symbol, table.decimal("price", "100"))
+            past_s = duration_ns("past", table.text("past", "0s")) // _SECOND_NS
+        if past_s > _MAX_PAST_DAYS * 86_400:
+            raise table.wrong("past", f"is more than {_MAX_PAST_DAYS}d")
+        volatility, rate = table.real("volatility", 0, 10, 0.05), table.whole("rate", MIN_COMMANDS, 20_000, 20)
+        return SimulatedFlow(price, volatility, rate, table.whole("seed", 0, MAX_INT64, 1), past_s)
+
+    # --- accounts ----------------------------------------------------------------------------
+
+    def _account(self, table: Table) -> None:
+        table.allow("number", "count", "funds", "limits", "key", "fix")
+        count = table.whole("count", 1, MAX_ACCOUNTS, 1)
+        # It has no default: one that followed from the order of the tables would move accounts to other people.
+        first = table.whole("number", 0, FIRST_FLOW_ACCOUNT - count)
+        funds, limits = dict(self._funds(table.table("funds"))), self._limits(table.table("limits"))
+        if len(self._accounts) + count > MAX_ACCOUNTS:
+            raise table.mistake("count", f"a file has at most {MAX_ACCOUNTS} accounts")
+        if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > MAX_SOURCES:
+            rule = f"each asset of each account takes one of the exchange's {MAX_SOURCES} sources, and these are more"
+            raise table.mistake("funds", f"{rule}; use `matchengine deposit` for some")
+        for place in range(count):
+            name, number = f"{table.name}{place + 1:02}" if "count" in table else table.name, first + place
+            with table.checking():
+                Identity(AccessRole.TRADER, name)
+            if name in self._accounts:
+                raise table.mistake("", f"{name} is the name of account {self._accounts[name].number} already")
+            if (holder := self._holders.setdefault(number, name)) != name:
+                raise table.mistake("number", f"account {number} is that of {holder} already; choose another number")
+            self._accounts[name] = AccountEntry(name, number, funds, limits)
+            self._key(table, {"account": number, "trader": name}, is_usual=False)
+            if _is_wanted(table, "fix", is_usual=False):
+                self._session(table, name, number)
+
+    def _funds(self, table: Table) -> Iterator[tuple[str, str]]:
+        for asset in table:
+            table.require_declared(asset, asset, self._assets, "assets")
+            with table.checking(asset):
+                amount = self._exchange.amount(asset, table.decimal(asset))
+            yield asset, amount
+
+    def _limits(self, table: Table) -> dict[str, dict[str, Any]]:
+        for key in _LIMITS_IN_ONE:
+            if key in table:
+                raise table.mistake(key, f"this holds for one instrument; write SYMBOL.{key}")
+        table.allow("blocked", *_COUNTS, *self._instruments)
+        limits: dict[str, dict[str, Any]] = {}
+        for key in table:
+            if key in self._instruments:
+                (in_one := table.table(key)).allow(*_LIMITS_IN_ONE)
+                instrument = self._instruments[key]
+                with in_one.checking("", f"; the tick is {instrument.tick}, and the lot {instrument.lot}"):
+                    limits[key] = {name: self._exchange.set_limit(key, name, in_one.decimal(name)) for name in in_one}
+            else:
+                limits.setdefault("", {})[key] = (
+                    table.whole(key, 0, _COUNTS[key]) if key in _COUNTS else table.flag(key)
+                )
+        return limits
+
+    def _operator(self, table: Table) -> None:
+        table.allow("key")
+        with table.checking():
+            Identity(AccessRole.TRADER, table.name)
+        self._key(table, {"operator": table.name}, is_usual=True)
+
+    def _key(self, owner: Table, whose: dict[str, Any], *, is_usual: bool) -> None:
+        if not _is_wanted(owner, "key", is_usual=is_usual):
+            return
+        table = owner.options("key")
+        table.allow("api_key", "secret", "public_key")
+        if "secret" in table and "public_key" in table:
+            raise table.mistake("secret", "a key has a secret or a public_key; keep one of the two")
+        public_key = ""
+        if "public_key" in table:
+            with table.checking():
+                public_key = _public_key(table)
+        key = ApiKey("", public_key=public_key, **whose)
+        if "api_key" in table or "secret" in table:
+            key = ApiKey(
+                table.text("api_key"), "" if public_key else table.text("secret"), public_key=public_key, **whose
+            )
+            with table.checking("api_key"):
+                check_key(key)
+            if other := next((each for each in self._keys if each.key == key.key), None):
+                raise table.mistake("api_key", f"this is the key of {other.owner} already; `key = true` makes one each")
+        self._keys.append(key)
+
+    def _session(self, account: Table, name: str, number: int) -> None:
+        table = account.options("fix")
+        table.allow("sender_comp_id", *(key for key in SESSION_KEYS if key != "account"))
+        client = table.text("sender_comp_id", name)
+        if client in self._sessions:
+            rule = f"is that of account {self._sessions[client].account} already; without this key, it is the name"
+            raise table.mistake("sender_comp_id", f"{client} {rule}")
+        settings = {key: value for key, value in table.values.items() if key in SESSION_KEYS}
+        with table.checking():
+            check_client("sender_comp_id: ", client, DEFAULT_COMP_ID)
+            self._sessions[client] = parse_session("", settings | {"account": number})
+
+
+def _is_wanted(table: Table, key: str, *, is_usual: bool) -> bool:
+    return isinstance(table.values.get(key), dict) or table.flag(key, is_usual)
+
+
+def _public_key(table: Table) -> str:
+    path = table.file("public_key")
+    try:
+        return parse_public_key(read_text(path))
+    except ModuleNotFoundError:
+        raise table.mistake("public_key", "this needs the package cryptography; install the extra web") from None
+    except ValueError as error:
+        raise table.mistake("public_key", str(error)) from None
+
+
+def _rule(table: Table, key: str) -> Any:
+    """The argument of ``set_rules`` for a key that is written like the option of ``instrument set``."""
+    if key == "phase":
+        return phase_of(table.choice(key, get_args(PhaseName)))
+    if key in RULE_RANGES:
+        return table.whole(key, *RULE_RANGES[key], unit=_UNITS.get(key, "")) * (
+            _SECOND_NS if key == "auction_time" else 1
+        )
+    if key.endswith("_at"):
+        text = table.text(key)
+        try:
+            return time_of_day_ns(text)
+        except ValueError as error:
+            raise table.mistake(key, str(error)) from None
+    return table.flag(key) if _RULES[key] is bool else table.decimal(key)
+
+
+def _check_together(table: Table, rules: dict[str, Any]) -> None:
+    """Raise for rules that are valid one by one, but under which nothing trades, or of which one has no effect."""
+    for low, high in ("low_price", "high_price"), ("min_quantity", "max_quantity"), ("min_amount", "max_amount"):
+        if rules.get(low) and rules.get(high) and Decimal(rules[low]) > Decimal(rules[high]):
+            raise table.wrong(low, f"is above the {high} of {rules[high]}")
+    if rules.get("price_steps") and rules.get("price_digits"):
+        raise table.wrong("price_digits", "takes the place of price_steps; keep one of the two")
+    for key, value in rules.items():
+        if key.endswith("_at") and value and table.values.get("calendar"):
+            raise table.wrong(key, "is a daily time, and the calendar takes their place; keep one of the two")
+        if key in _FEES and value and "base" not in table and not rules.get("positions"):
+            raise table.wrong(key, "is charged only with base and quote, or with positions = true")
+
+
+def _up_settings(table: Table, path: Path, assets: Collection[str]) -> UpSettings:
+    table.allow(*UpSettings.__struct_fields__)
+    if (nodes := table.whole("nodes", 1, 3, 3)) == 2:
+        raise table.wrong("nodes", "nodes survive no failure; take 1 or 3")
+    ranking, asset = table.text("ranking", ""), table.text("ranking_asset", "")
+    if ranking and not all((found := account_range(each)) and found[0] <= found[1] for each in ranking.split(",")):
+        raise table.wrong("ranking", 'is not a list of accounts and rising ranges, such as "1-30,41"')
+    if asset:
+        table.require_declared("ranking_asset", asset, assets, "assets")
+    web, fix = table.text("web", "127.0.0.1:8080"), table.text("fix", "127.0.0.1:9878")
+    with table.checking():
+        for key, address in ("web", web), ("fix", fix):
+            check_address(key, re.sub(":0$", ":1", address))  # `up` chooses a port for 0
+    port = table.whole("port", 0, 65_536 - nodes, 50051)
+    directory, https = table.file("directory", f"{path.stem}-data"), table.file("https") if "https" in table else None
+    insecure = table.flag("insecure", False)
+    for key, address, is_safe in ("web", web, https or insecure), ("fix", fix, insecure):
+        if not (is_safe or is_loopback(address)):
+            remedy = "https or " * (key == "web")
+            raise table.wrong(
+                key, f"can be reached from other machines, without encryption; add {remedy}insecure = true"
+            )
+    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure)

@@ -1,0 +1,202 @@
+"""Tables of a TOML file whose values are taken by type, and whose mistakes are named with their lines."""
+
+from __future__ import annotations
+
+import difflib
+import re
+import tomllib
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+from matchengine.errors import InputError
+from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.util.user_files import expand_home, read_text
+
+MAX_CHARACTERS: Final = 1_000_000
+_SHOWN: Final = 40
+_SECRETS: Final = ("key", "secret", "password")
+
+#: The keys that lead from the top of a file to a value.
+_Place: TypeAlias = tuple[str, ...]
+
+
+def read_table(path: Path) -> Table:
+    """The top of a file; InputError if it cannot be read."""
+    try:
+        text = read_text(path)
+    except ValueError as error:
+        raise InputError(str(error)) from None
+    if len(text) > MAX_CHARACTERS:
+        raise InputError(f"{path}: has more than {MAX_CHARACTERS:,} characters; `count` makes many accounts of a table")
+    try:
+        return Table(path, text, (), tomllib.loads(text))
+    except (ValueError, RecursionError) as error:
+        raise InputError(f"{path}: not TOML: {error}") from None
+
+
+class Table:
+    """The ``values`` at a ``place`` in the ``text`` of a file.  A key without a default is required."""
+
+    def __init__(self, path: Path, text: str, place: _Place, values: dict[str, Any]) -> None:
+        self._path, self._text, self._place = path, text, place
+        self.values = values
+
+    def __contains__(self, key: str) -> bool:
+        return key in self.values
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.values)
+
+    @property
+    def name(self) -> str:
+        """The table's own key."""
+        return self._place[-1]
+
+    # --- mistakes ----------------------------------------------------------------------------
+
+    def mistake(self, key: str, text: str) -> InputError:
+        """The error about a key, or about the table if ``key`` is empty."""
+        place = (*self._place, key) if key else self._place
+        line = _line_of(self._text, place if key in self else self._place)
+        return InputError(f"{self._path}: line {line}: {'.'.join(each[:_SHOWN] for each in place)}: {text}")
+
+    def wrong(self, key: str, rule: str) -> InputError:
+        """The error about a value, which is shown unless it may be a secret."""
+        value = self.values[key]
+        shown = "this" if key in _SECRETS or isinstance(value, dict | list) else _spelt(value)
+        return self.mistake(key, f"{shown} {rule}")
+
+    @contextmanager
+    def checking(self, key: str = "", remedy: str = "") -> Iterator[None]:
+        """Place the error of another part's check: at the key with which its text begins, or else at ``key``."""
+        try:
+            yield
+        except InputError:
+            raise
+        except (ValueError, InvalidArgumentError) as error:
+            field, text = re.split(r":? (?:= )?|$", str(error), maxsplit=1)
+            if field in self:
+                raise self.mistake(field, text + remedy) from None
+            raise self.mistake(key, (text if key else str(error)) + remedy) from None
+
+    def allow(self, *keys: str) -> None:
+        """Raise for any other key."""
+        for key in self:
+            if key not in keys:
+                raise self.mistake(key, f"there is no such key; {_hint(key, keys) or 'known are ' + ', '.join(keys)}")
+
+    def require_declared(self, key: str, name: str, declared: Collection[str], section: str) -> None:
+        """Raise unless ``name``, which is ``key`` or its value, is among those of another section."""
+        if name not in declared:
+            remedy = _hint(name, declared) or "add it there"
+            raise self.mistake(key, f"{_spelt(name)} is not declared in [{section}]; {remedy}")
+
+    # --- values ------------------------------------------------------------------------------
+
+    def _value(self, key: str, default: object, kinds: tuple[type, ...], what: str) -> Any:
+        if key not in self and default is None:
+            raise self.mistake(key, f"is missing; add {what}")
+        if key in self and type(self.values[key]) not in kinds:
+            raise self.wrong(key, f"is not {what}")
+        return self.values.get(key, default)
+
+    def table(self, key: str) -> Table:
+        """The table at a key, or an empty one."""
+        place = (*self._place, key)
+        return Table(self._path, self._text, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]"))
+
+    def options(self, key: str) -> Table:
+        """The table at a key, or an empty one if ``true`` stands for it."""
+        if self.values.get(key) is True:
+            return Table(self._path, self._text, (*self._place, key), {})
+        return self.table(key)
+
+    def tables(self, key: str) -> list[Table]:
+        """The tables in the table at a key."""
+        section = self.table(key)
+        return [section.table(name) for name in section]
+
+    def text(self, key: str, default: str | None = None) -> str:
+        """A string."""
+        return str(self._value(key, default, (str,), "a text in quotes"))
+
+    def file(self, key: str, default: str | None = None) -> Path:
+        """A path, counted from the directory of this file."""
+        if not (text := self.text(key, default)) or "\0" in text:
+            raise self.wrong(key, "is not a path")
+        return self._path.parent / expand_home(text)
+
+    def flag(self, key: str, default: bool | None = None) -> bool:
+        """A boolean."""
+        return bool(self._value(key, default, (bool,), "true or false, without quotes"))
+
+    def choice(self, key: str, choices: Collection[str], default: str | None = None) -> Any:
+        """One of some strings."""
+        what = f"one of {', '.join(map(_spelt, choices))}"
+        if (value := self._value(key, default, (str,), what)) not in choices:
+            raise self.wrong(key, f"is not {what}")
+        return value
+
+    def whole(self, key: str, low: int, high: int, default: int | None = None, unit: str = "") -> int:
+        """An integer."""
+        return int(self._number(key, low, high, default, (int,), f"a whole number{unit}"))
+
+    def real(self, key: str, low: float, high: float, default: float) -> float:
+        """A number that need not be exact."""
+        return float(self._number(key, low, high, default, (int, float), "a number"))
+
+    def _number(self, key: str, low: float, high: float, default: object, kinds: tuple[type, ...], what: str) -> Any:
+        what = f"{what} from {low} to {high}"
+        value = self._value(key, default, kinds, f"{what}, without quotes")
+        if not low <= value <= high:
+            raise self.wrong(key, f"is not {what}")
+        return value
+
+    def decimal(self, key: str, default: str | None = None) -> str:
+        """A decimal string, or an integer as one.  Whoever knows its unit checks the digits."""
+        if type(self.values.get(key)) is float:
+            raise self.wrong(key, 'is a float, which is not exact; write it in quotes, as in "0.01"')
+        return str(self._value(key, default, (str, int), 'a decimal number in quotes, such as "0.01"'))
+
+
+def _spelt(value: object) -> str:
+    if isinstance(value, str):
+        return f'"{value[:_SHOWN]}"'
+    # Python refuses to print the longest integers.
+    return "this" if isinstance(value, int) and abs(value) > 10**_SHOWN else str(value).lower()
+
+
+def _hint(name: str, known: Collection[str]) -> str:
+    folded = {each.casefold(): each for each in known}
+    close = difflib.get_close_matches(name[:_SHOWN].casefold(), folded, n=1)
+    return f"did you mean {folded[close[0]]}?" if close else ""
+
+
+def _line_of(text: str, place: _Place) -> int:
+    """The first line of the first statement that defines something at a place.
+
+    ``tomllib`` tells no positions, but a statement is the fewest lines that it accepts by themselves.
+    """
+    lines, first = text.split("\n"), 0
+    header: _Place = ()
+    for last, line in enumerate(lines):
+        # Only a bracket or a quote can end a statement of several lines.
+        if last > first and not re.search(r"""[]}"']""", line):
+            continue
+        try:
+            defined = tomllib.loads("\n".join(lines[first : last + 1]))
+        except tomllib.TOMLDecodeError:
+            continue
+        is_header = lines[first].lstrip().startswith("[")
+        header = next(_places(defined)) if is_header else header
+        if any(each[: len(place)] == place for each in ([header] if is_header else _places(defined, header))):
+            break
+        first = last + 1
+    return first + 1
+
+
+def _places(values: Mapping[str, Any], above: _Place = ()) -> Iterator[_Place]:
+    for key, value in values.items():
+        yield from _places(value, (*above, key)) if value and isinstance(value, dict) else [(*above, key)]
