@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import os
 from collections.abc import Sequence
 from typing import Annotated, Final, Literal
 
@@ -17,7 +18,7 @@ from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, MAX_ACCOUNT, SessionSettings
 from matchengine.gateways.fix.settings_file import check_client, read_sessions
 from matchengine.replication.config import check_address, is_loopback
-from matchengine.util.user_files import read_toml
+from matchengine.util.user_files import expand_home, read_toml
 
 #: New objects between two collections.  With Python's 700, the messages in flight are visited again and again.
 _GC_THRESHOLD: Final = 50_000
@@ -100,7 +101,8 @@ def _sessions(options: Sequence[str], config: str, comp_id: str) -> dict[str, Se
 
 
 def _in_file(path: str) -> dict[str, SessionSettings]:
-    if "accounts" not in read_toml(path):
+    # A pipe can be read only once.
+    if not (os.path.isfile(expand_home(path)) and "accounts" in read_toml(path)):
         return read_sessions(path)
     from matchengine.tools.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
 

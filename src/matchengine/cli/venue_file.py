@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 from itertools import groupby
 from pathlib import Path
-from typing import Annotated, Literal
+from textwrap import fill
+from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
@@ -20,7 +21,8 @@ from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
 from matchengine.util.user_files import expand_home
 
-_DEFAULT_FILE = Path("venue.toml")
+_DEFAULT_FILE: Final = Path("venue.toml")
+_WIDTH: Final = 100
 
 
 def init(
@@ -120,8 +122,12 @@ def _addresses_of(venue: VenueFile) -> str:
 
 
 def _show(plan: planning.Plan) -> None:
-    for subject, changes in groupby(plan.changes, lambda change: change.subject):
-        print(printable(subject), *(printable(each.text) for each in changes), sep="\n  ")
+    by_subject: dict[str, list[str]] = {}
+    for change in plan.changes:
+        by_subject.setdefault(change.subject, []).append(change.text)
+    # The accounts of a class stand together.
+    for texts, subjects in groupby(by_subject, by_subject.__getitem__):
+        print(fill(", ".join(subjects), _WIDTH, break_on_hyphens=False), *texts, sep="\n  ")
     for note in plan.notes:
         print(printable(f"note: {note}"))
     if not (plan.changes or plan.obstacles):

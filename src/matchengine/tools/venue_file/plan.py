@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from matchengine.errors import RefusedError
+from matchengine.errors import FundingError, RefusedError
 from matchengine.exchange.funding import MAX_SOURCES
 from matchengine.exchange.levels import BALANCES, STATIC_BANDS
 from matchengine.gateways.web.keys import issue_key, put_key, read_keys
@@ -75,7 +75,7 @@ async def apply(planned: Plan) -> None:
         for made, change in enumerate(planned.changes):
             try:
                 await change.make(client)
-            except RefusedError as error:
+            except (RefusedError, FundingError) as error:
                 rest = f"{made} of {len(planned.changes)} changes were made; the next run does the rest"
                 raise RefusedError(f"{change.subject}: {change.text}: {error}\n{rest}") from error
 
@@ -190,17 +190,16 @@ class _Planner:
             wanted["max_fee"] = max(wanted["max_fee"], *rates.values())
         if not (text := _described(wanted, present)):
             return
+        # The exchange wants the rates to fit at every moment, so they first get values that fit both settings.
+        lowered = {}
         if status.HasField("instrument") and wanted | {"fee_account": 0} != present | {"fee_account": 0}:
             await self._require_no_orders(symbol, text)
-        # The exchange wants the rates to fit at every moment, and these fit both the old and the new settings.
-        between = {fee: rate for fee in _FEES if (rate := max(0, min(rules[fee], rates[fee]))) != rules[fee]}
+            lowered = {fee: max(0, min(rules[fee], rates[fee])) for fee in _FEES if rules[fee] != rates[fee]}
 
         async def make(client: ExchangeClient) -> None:
-            if lowered := {fee: rate for fee, rate in between.items() if fee in entry.rules}:
+            if lowered:
                 await client.set_rules(symbol, **lowered)
             await client.set_assets(symbol, **wanted)
-            if lowered:
-                await client.set_rules(symbol, **rates)
 
         self._add(subject, text, make)
 
@@ -217,7 +216,7 @@ class _Planner:
         name, number = account.name, account.number
         if any(each.first <= number <= each.last for each in grants.get(name, ())):
             return
-        self._add(_subject(account), f"grant to {name}", lambda to: to.grant(name, [(number, number)]))
+        self._add(_subject(account), "grant to the trader of its name", lambda to: to.grant(name, [(number, number)]))
         # A table was renamed or renumbered.  Gateways have whole ranges, and are not meant.
         for trader, ranges in grants.items():
             for each in ranges:

@@ -8,6 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final, get_args, get_type_hints
 
+from matchengine.errors import InputError
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, is_name
 from matchengine.exchange.funding import MAX_SOURCES
 from matchengine.exchange.grants import LAST_ACCOUNT, account_range
@@ -92,7 +93,7 @@ class _Reader:
         }
         top.allow("venue", *sections)
         if not top.values:
-            raise ValueError(f"{self._path}: declares nothing; `matchengine init` writes an example")
+            raise InputError(f"{self._path}: declares nothing; `matchengine init` writes an example")
         for section, read in sections.items():
             for table in top.tables(section):
                 read(table)
@@ -257,7 +258,10 @@ class _Reader:
 
 
 def _is_wanted(table: Table, key: str, *, is_usual: bool) -> bool:
-    return isinstance(table.values.get(key), dict) or table.flag(key, is_usual)
+    value = table.values.get(key, is_usual)
+    if not isinstance(value, bool | dict):
+        raise table.wrong(key, "is not true, false or a table")
+    return value is not False
 
 
 def _public_key(table: Table) -> str:

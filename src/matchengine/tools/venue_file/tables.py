@@ -79,7 +79,9 @@ class Table:
             field, text = re.split(r":? (?:= )?|$", str(error), maxsplit=1)
             if field in self:
                 raise self.mistake(field, text + remedy) from None
-            raise self.mistake(key, (text if key else str(error)) + remedy) from None
+            raise self.mistake(
+                key, (text if key and str(error).startswith(f"{field}:") else str(error)) + remedy
+            ) from None
 
     def allow(self, *keys: str) -> None:
         """Raise for any other key."""

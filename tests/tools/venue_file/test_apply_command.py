@@ -1,0 +1,92 @@
+"""``matchengine init`` and ``matchengine apply``, as docs/venue.md shows them."""
+
+import io
+import sys
+from pathlib import Path
+from typing import get_type_hints
+
+import pytest
+from tests.docs.page_blocks import ROOT, run_by
+from tests.integration.conftest import start_node  # noqa: F401 - a fixture
+
+from command_line import run_here
+from matchengine.cli.fix import _sessions
+from matchengine.gateways.web.keys import read_keys
+from matchengine.tools.venue_file.model import UpSettings
+from matchengine.tools.venue_file.reading import EXAMPLES
+from matchengine.venue.client.arguments import ASSET_OPTIONS, LimitArguments, RuleArguments
+from matchengine.venue.trading_days import TradingDays
+
+FILE, COMMAND, MISTAKE = run_by(__file__, "docs/venue.md")
+
+
+@pytest.fixture(autouse=True)
+def _in_a_new_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+def test_init_writes_an_example_and_replaces_no_file():
+    assert run_here("init").code == 0
+    refused = run_here("init", "class")
+    assert (refused.code, "venue.toml exists" in refused.err) == (1, True)
+    assert Path("venue.toml").read_bytes() == EXAMPLES["crypto"].read_bytes()
+    assert run_here("init", "class", "other.toml", "--json").last == {"file": "other.toml"}
+    assert run_here("init", "class", "no/venue.toml").code == 2
+
+
+def test_the_fix_gateway_takes_the_sessions_of_a_venue_file():
+    assert _sessions([], str(EXAMPLES["crypto"]), "MATCHENGINE")["BOB"].account == 2
+
+
+def test_a_mistake_is_found_without_a_cluster():
+    Path("venue.toml").write_text(FILE.text.replace("taker_fee", "takerfee"))
+    done = run_here("apply")
+    assert (done.code, done.err) == (2, f"matchengine: {MISTAKE.text}")
+
+
+def test_the_reference_has_every_key():
+    page = (ROOT / "docs" / "venue.md").read_text()
+    keys = [*get_type_hints(RuleArguments), *get_type_hints(LimitArguments), *ASSET_OPTIONS, *TradingDays.FIELDS]
+    assert [key for key in [*keys, *UpSettings.__struct_fields__] if f"`{key}`" not in page] == []
+
+
+@pytest.mark.long
+@pytest.mark.integration
+def test_it_shows_asks_and_then_has_nothing_to_do(start_node, monkeypatch):  # noqa: F811
+    node = start_node("nodeA", "--bootstrap").leads()
+    text = FILE.text + f"[venue]\nnodes = 1\nport = {node.address.rpartition(':')[2]}\n"
+    Path("venue.toml").write_text(text)
+
+    def apply(*options, stdin=io.StringIO, typed="y\n"):
+        monkeypatch.setattr(sys, "stdin", stdin(typed))
+        return run_here("apply", *options)
+
+    for options, stdin, typed, code in (
+        (COMMAND.text.split()[2:], Terminal, "y\n", 0),
+        ((), io.StringIO, "y\n", 2),
+        ((), Terminal, "\n", 1),
+    ):
+        done = apply(*options, stdin=stdin, typed=typed)
+        assert (done.code, done.out) == (code, COMMAND.output)
+    assert not Path("web-keys.json").exists()
+
+    done = apply(stdin=Terminal)
+    (key,) = read_keys(Path("web-keys.json"))
+    assert done.code == 0 and done.out.endswith(f"alice\n  API key  {key.key}\n  secret   {key.secret}\n")
+    done = apply()
+    assert (done.code, done.out) == (0, "nothing to do\n")
+
+    Path("venue.toml").write_text(text + "[operators.admin]\n")
+    result = apply("--json", "--yes").last
+    assert (result["applied"], result["changes"]) == (True, [{"subject": "operator admin", "change": "make a key"}])
+    assert [(each["operator"], each["secret"]) for each in result["keys"]] == [
+        ("admin", read_keys(Path("web-keys.json"))[1].secret)
+    ]
+    Path("venue.toml").write_text(text.replace("decimals = 2", "decimals = 3"))
+    done = apply("--yes")
+    assert (done.code, "asset EUR: has 2 decimals" in done.err) == (1, True)
