@@ -47,11 +47,12 @@ def signed_request(method, path, key, **values):
 class RunningGateway:
     """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
 
-    def __init__(self, directory, addresses):
+    def __init__(self, directory, addresses, options=()):
         self.directory = directory
         self.address = free_addresses(1)[0]
         self.base = f"http://{self.address}"
         self._addresses = addresses
+        self._options = options
         self._process = None
 
     def start(self):
@@ -62,6 +63,7 @@ class RunningGateway:
             self.address,
             "--keys",
             self.directory / "keys",
+            *self._options,
         ]
         command = [sys.executable, "-m", "matchengine.cli.main", "web", *map(str, options)]
         with (self.directory / "web.log").open("ab") as log:
@@ -101,10 +103,10 @@ class RunningGateway:
 
 
 @contextlib.asynccontextmanager
-async def running_market(directory, nodes=3):
+async def running_market(directory, nodes=3, options=()):
     """Some nodes with two instruments, and a gateway."""
     cluster = LocalCluster(nodes, directory)
-    gateway = RunningGateway(directory, cluster.addresses)
+    gateway = RunningGateway(directory, cluster.addresses, options)
     gateway.start()
     try:
         await cluster.start()
