@@ -1,0 +1,123 @@
+"""The drill's proxy before a real gateway: what the bot gets, and what is recorded, by REST and by WebSocket."""
+
+import asyncio
+import json
+import time
+import urllib.error
+import urllib.request
+from contextlib import asynccontextmanager
+
+import pytest
+from test_web_history import LIMIT, Trader, _without_pauses, node_at, trade, trader_at  # noqa: F401 - a fixture
+from websockets.asyncio.client import connect
+from websockets.exceptions import ConnectionClosedError, InvalidStatus
+
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.web.server import listen
+from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.tools.drill import interference as interference_module
+from matchengine.tools.drill.interference import Interference
+from matchengine.tools.drill.proxy import proxying
+from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
+
+pytestmark = pytest.mark.integration
+
+BID = {"symbol": "ACME", "side": "BUY", "quantity": 1, "price": 5, "recvWindow": 60_000, **LIMIT}
+LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
+LOSS_WITH_ERROR = DrillFault(DrillFaultKind.LOST_ANSWER, 0, has_error=True)
+
+
+@asynccontextmanager
+async def behind_proxy(directory):
+    (address,) = free_addresses(1)
+    async with node_at(address, directory / "a"), trader_at(directory, address) as direct:
+        bot, interference = Trader(directory, [address]), Interference()
+        bot.own_key = direct.own_key
+        async with proxying(listen(bot.address), direct.address, interference):
+            yield bot, interference, address
+
+
+async def place(socket, bot):
+    values = {**BID, "apiKey": bot.own_key.key, "timestamp": time.time_ns() // 1_000_000}
+    values["signature"] = sign(bot.own_key.secret, payloads_of(values)[0])
+    await socket.send(json.dumps({"id": 5, "method": "order.place", "params": values}))
+
+
+async def lose_by_rest(bot, interference):
+    with interference.doing(LOSS):
+        assert await bot.ask("openOrders") == []
+        assert (await bot.ask("order", "POST", **BID | {"quantity": 0}))["code"] == -1013
+        assert not interference.struck_s
+        assert await bot.ask("order", "POST", **BID, newClientOrderId="a") is None
+        lost = interference.traffic.requests[-1]
+        assert (interference.struck_s, lost.client_ids, lost.answered_s) == (lost.arrived_s, ("a",), 0)
+        assert lost.order_ids == ((await bot.ask("order", origClientOrderId="a"))["orderId"],)
+        assert (await bot.ask("order", "POST", **BID))["status"] == "NEW"
+    with interference.doing(LOSS_WITH_ERROR):
+        assert (await bot.ask("order", "POST", **BID))["code"] == -1007
+    assert len(await bot.ask("openOrders")) == 3
+
+
+async def lose_by_socket(bot, interference):
+    async with bot.events() as socket:
+        with interference.doing(LOSS_WITH_ERROR):
+            await place(socket, bot)
+            answer = json.loads(await socket.recv())
+            assert (answer["id"], answer["status"], answer["error"]["code"]) == (5, 503, -1007)
+            assert interference.traffic.events == []
+        event = json.loads(await socket.recv())["event"]
+        assert (event["i"],) == interference.traffic.requests[-1].order_ids == interference.traffic.events[0].order_ids
+        with interference.doing(LOSS):
+            await place(socket, bot)
+            with pytest.raises(ConnectionClosedError):
+                await socket.recv()
+    assert len(await bot.ask("openOrders")) == 5
+
+
+async def limit(bot, interference):
+    async with connect(f"ws://{bot.address}/ws-api/v3") as socket:
+        with interference.doing(DrillFault(DrillFaultKind.RATE_LIMIT, 0, 600)):
+            with pytest.raises(urllib.error.HTTPError) as refused:
+                await asyncio.to_thread(urllib.request.urlopen, f"{bot.base}/api/v3/ping")
+            with refused.value as answer:
+                assert (answer.code, answer.headers["Retry-After"], json.load(answer)["code"]) == (429, "600", -1003)
+            await place(socket, bot)
+            times = json.loads(await socket.recv())["error"]["data"]
+            assert 500_000 < times["retryAfter"] - times["serverTime"] <= 600_000
+        await place(socket, bot)
+        assert json.loads(await socket.recv())["result"]["status"] == "NEW"
+        await socket.send("no JSON")
+        assert json.loads(await socket.recv())["status"] == 400
+    assert len(await bot.ask("openOrders")) == 6
+
+
+async def drop(bot, interference, address):
+    with pytest.raises(InvalidStatus):
+        await connect(f"ws://{bot.address}/nowhere")
+    async with connect(f"ws://{bot.address}/ws/acme@trade") as stream, connect(f"ws://{bot.address}/ws-api/v3") as api:
+        await trade(address, 11)
+        assert json.loads(await stream.recv())["p"] == "11.00"
+        with interference.doing(DrillFault(DrillFaultKind.SLOW_ANSWERS, 0)):
+            await place(api, bot)
+            await interference.until(lambda: interference.struck_s)
+            interference.cut_all()
+        with pytest.raises(ConnectionClosedError):
+            await stream.recv()
+    # The order that was under way is executed, and known to have had no answer.
+    under_way = interference.traffic.requests[-1]
+    await interference.until(lambda: under_way.lost_s)
+    assert under_way.has_placed and under_way.order_ids and not interference.connections
+
+
+def test_faults_meet_both_ways_to_the_gateway(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(interference_module, "_LOSS_S", 0)
+
+    async def use():
+        async with behind_proxy(tmp_path) as (bot, interference, address):
+            await lose_by_rest(bot, interference)
+            await lose_by_socket(bot, interference)
+            await limit(bot, interference)
+            await drop(bot, interference, address)
+
+    asyncio.run(use())
+    assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []
