@@ -126,7 +126,7 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
 
         greedy, other, *_ = STRANGERS
         assert "serverTime" in json.loads(ask(web(other), "/api/v3/time")[1])
-        assert ask(web(other), "/api/v3/order", body=bytes(65 * 1024))[0] == 413
+        assert ask(web(other), "/api/v3/order", body=bytes(65 * 1024))[1].startswith(b'{"code":-1101')
         assert [ask(web(greedy), "/ws", UPGRADE)[0] for _ in range(101)] == [101] * 100 + [429]
 
         # The gateway would refuse these if it took all clients for one.
@@ -136,10 +136,9 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
             connection.sock.sendall(bytes([0x81, 0x80 | len(request), 0, 0, 0, 0]) + request)
             assert json.loads(connection.sock.recv(1000)[2:]) == {"result": [], "id": 7}
 
-        # The gateway's own refusals are JSON.
         hasty = web(STRANGERS[2])
         answers = (ask(hasty, "/nothing") for _ in range(900))
-        assert b"nginx" in next(body for status, body in answers if status == 429)
+        assert "nginx" in json.loads(next(body for status, body in answers if status == 429))["detail"]
 
         for _ in range(16):
             fix(greedy)

@@ -75,13 +75,30 @@ def test_only_clients_that_ask_for_nothing_time_out(gateway, runner, monkeypatch
             await subscriber.readuntil(b"\r\n\r\n")
             slow, sending = await connect(b"POST /api/v3/order HTTP/1.1\r\nHost: here\r\nContent-Length: 1\r\n\r\n")
             (silent, _), (half, _), (second, asking) = [await connect(data) for data in (b"", b"GET /api", PING)]
+            idle, polling = await connect(PING)
+            await idle.readuntil(b"{}")
             await second.readuntil(b"{}")
             asking.write(b"GET /api")
             assert [await is_closed(each) for each in (silent, half, second)] == [True] * 3
+            polling.write(PING)
+            assert await idle.readuntil(b"{}"), "it has waited for longer than the others"
             sending.write(b"a")
             assert (await slow.readline()).startswith(b"HTTP/1.1 4")
             subscribing.write(PING_FRAME)
             assert await subscriber.readexactly(len(PONG_FRAME)) == PONG_FRAME
+
+    runner(use())
+
+
+@pytest.mark.parametrize("gateway", ["http"], indirect=True)
+def test_a_connection_beyond_all_places_gets_an_error_with_a_code(gateway, runner, monkeypatch):
+    monkeypatch.setattr(connection_limits, "MOST_CONNECTIONS", 2)
+
+    async def use():
+        async with gateway() as connect:
+            await (await connect(PING))[0].readuntil(b"{}")
+            answer = await (await connect(PING))[0].read()
+            assert (answer[:12], b'{"code":-1008' in answer) == (b"HTTP/1.1 503", True)
 
     runner(use())
 

@@ -10,7 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from matchengine.errors import RefusedError
-from matchengine.gateways.web.keys import KeyFile, issue_key, read_keys, remove_key
+from matchengine.gateways.web.keys import KeyFile, issue_key, put_key, read_keys, remove_key
+from matchengine.gateways.web.signatures import ApiKey
 
 
 def test_a_new_key_is_valid_at_once_and_a_deleted_one_no_more(tmp_path):
@@ -135,6 +136,32 @@ def test_a_file_without_a_version_opens_and_gets_one_with_the_next_change(tmp_pa
     # A program that knows no traders must not find an account there.
     assert (second["version"], "account" in second) == (2, False)
     assert (read_keys(path), new.trader) == ([old, new], "alice")
+
+
+def test_a_given_key_is_put_once_and_older_gateways_refuse_the_new_kinds(tmp_path):
+    path = tmp_path / "keys"
+    keys = [ApiKey("a", account=7, trader="alice", public_key="PEM"), ApiKey("b", "secret", operator="teacher")]
+    assert [put_key(path, key) for key in (ApiKey("a", "replaced", 8), *keys, *keys)] == [True] * 3 + [False] * 2
+    assert read_keys(path) == keys
+    # A program that knows no versions needs both a secret and an account.
+    assert [(each.pop("version"), *each) for each in json.loads(path.read_bytes())] == [
+        (3, "key", "public_key", "grant"),
+        (3, "key", "secret", "operator"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("key", "rule"),
+    [
+        (ApiKey("a b", "secret"), "visible ASCII"),
+        (ApiKey("a"), "either a secret or a public key"),
+        (ApiKey("a", "secret", 7, operator="teacher"), "neither an account nor a trader"),
+        (ApiKey("a", "secret", operator="a teacher"), "letters, digits"),
+    ],
+)
+def test_a_key_that_could_not_work_is_not_put(tmp_path, key, rule):
+    with pytest.raises(ValueError, match=rule):
+        put_key(tmp_path / "keys", key)
 
 
 def test_a_file_of_a_newer_version_is_refused_and_not_replaced(tmp_path):

@@ -3,8 +3,9 @@
 import pytest
 
 from matchengine.gateways.web.api_errors import ApiError, rejection
-from matchengine.gateways.web.markets import exchange_info, market_of
-from matchengine.gateways.web.stream_names import StreamName, StreamSource, parse_stream
+from matchengine.gateways.web.market_answers import best_prices
+from matchengine.gateways.web.markets import fee_row, market_of, symbol_row
+from matchengine.gateways.web.stream_names import StreamName, StreamSource, names_in, parse_stream
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -27,16 +28,51 @@ def test_a_market_has_two_assets(symbol, assets):
     assert (found.symbol, found.base, found.quote) == (symbol, *assets)
 
 
-def test_filters_are_the_rules_of_the_instrument():
-    rules = pb.InstrumentRules(phase=pb.PHASE_HALTED, low_price="1.000", min_amount="50")
-    (symbol,) = exchange_info([(market("ACME"), pb.InstrumentStatusResponse(rules=rules))], 5)["symbols"]
-    filters = {each.pop("filterType"): each for each in symbol["filters"]}
-    assert symbol["status"] == "HALT"
-    assert filters["PRICE_FILTER"] == {
-        "minPrice": "1.000", "maxPrice": "46116860184273879.035", "tickSize": "0.005",
-    }  # fmt: skip
-    assert filters["LOT_SIZE"] == {"minQty": "10", "maxQty": "92233720368547758070", "stepSize": "10"}
-    assert filters["NOTIONAL"]["minNotional"] == "50"
+def filters_of(market, last_price="", **rules):
+    status = pb.InstrumentStatusResponse(rules=pb.InstrumentRules(**rules), last_price=last_price)
+    return {each.pop("filterType"): each for each in symbol_row(market, status)["filters"]}
+
+
+def test_filters_are_the_rules_of_the_instrument_within_the_numbers_of_clients():
+    filters = filters_of(market("ACME", lot="7"), low_price="1.000")
+    assert filters["PRICE_FILTER"] == {"minPrice": "1.000", "maxPrice": "9000000000.000", "tickSize": "0.005"}
+    assert filters["LOT_SIZE"] == {"minQty": "7", "maxQty": "8999999995", "stepSize": "7"}
+    assert filters["NOTIONAL"].items() >= {"minNotional": "0", "maxNotional": "9000000000"}.items()
+    filters = filters_of(market("ACME"), min_amount="50", max_amount="1" + "0" * 15, max_quantity="20000000000")
+    assert filters["NOTIONAL"].items() >= {"minNotional": "50", "maxNotional": "9000000000000"}.items()
+    assert filters["LOT_SIZE"]["maxQty"] == "20000000000"
+    assert filters_of(market("FINE", lot="0." + "0" * 17 + "1"))["LOT_SIZE"]["maxQty"] == "9.223372036854775807"
+
+
+@pytest.mark.parametrize(
+    ("rules", "last_price", "wanted"),
+    [
+        ({"price_digits": 4}, "", "0.01 100.00 0.01"),
+        ({"price_digits": 4}, "1234.00", "1.00 10000.00 1.00"),
+        ({"price_digits": 4, "low_price": "100.01", "high_price": "500.05"}, "", "100.10 500.00 0.10"),
+        ({"price_steps": "0.00:0.02 10.00:0.05 50.00:0.10"}, "20.00", "10.00 50.00 0.05"),
+        ({"price_steps": "0.00:0.02 10.00:0.05 50.00:0.10"}, "50.00", "0.10 9000000000.00 0.10"),
+        ({"price_steps": "10.00:0.05", "reference_price": "12.00"}, "", "0.05 9000000000.00 0.05"),
+    ],
+)
+def test_of_a_tick_table_the_filter_has_the_step_at_the_last_price(rules, last_price, wanted):
+    assert " ".join(filters_of(market("ACME", "0.01"), last_price, **rules)["PRICE_FILTER"].values()) == wanted
+
+
+def test_fees_are_those_that_a_market_charges():
+    def rates(**status):
+        return [*fee_row(market("ACME"), pb.InstrumentStatusResponse(**status)).values()][1:]
+
+    assert rates(rules={"taker_fee": 1000}) == ["0", "0"], "it books no positions"
+    assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == ["-0.000001", "0.001"]
+
+
+def test_an_empty_side_has_the_decimals_of_the_other():
+    assert [*best_prices("A", [], [("9.50", "1.000")]).values()] == ["A", "0.00", "0.000", "9.50", "1.000"]
+
+
+def test_a_symbol_in_an_address_may_have_any_character():
+    assert names_in("btc/eur@trade/a@b@depth@100ms//0") == ["btc/eur@trade", "a@b@depth@100ms", "0"]
 
 
 @pytest.mark.parametrize(

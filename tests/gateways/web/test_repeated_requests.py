@@ -95,7 +95,7 @@ async def buy_by_websocket(trader, other):
         async with connect(f"ws://{gateway.address}/ws-api/v3") as api:
             for _ in range(2):
                 await api.send(json.dumps({"id": 1, "method": "order.place", "params": values}))
-            answers += [await api.recv() for _ in range(2)]
+            answers += [json.dumps(json.loads(await api.recv())["result"]) for _ in range(2)]
     assert (len(set(answers)), await trader.held()) == (1, "15")
 
 

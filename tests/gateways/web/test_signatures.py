@@ -1,10 +1,16 @@
 """Signed requests: Binance's own example, and everything that is wrong with others."""
 
+from contextlib import nullcontext
+from urllib.parse import quote
+
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed448 import Ed448PrivateKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from private_keys import pem_of, signed_by
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.parameters import Parameters, parse_form
-from matchengine.gateways.web.signatures import ApiKey, authenticate, payloads_of, sign, unsigned
+from matchengine.gateways.web.signatures import ApiKey, authenticate, parse_public_key, payloads_of, sign, unsigned
 
 #: From Binance's documentation of signed endpoints.
 SECRET = "NhqPtmdSJYdKjVHjA7PZj4Mge3R5YNiP1e3UZjInClVN65XAbvqqM6A7H5fATj0j"
@@ -49,6 +55,38 @@ def test_other_requests_are_refused(form, options, code):
 
 def test_a_request_is_as_old_as_its_window_at_most():
     assert account_of(f"{QUERY}&{BODY}&signature={WHOLE}", now_ms=NOW_MS + 4999) == 7
+
+
+@pytest.mark.parametrize(
+    ("times", "code"),
+    [
+        (f"timestamp={NOW_MS - 6000}&recvWindow=6000.0", None),
+        (f"timestamp={NOW_MS * 1000 - 6_000_346}&recvWindow=6000.346", None),
+        (f"timestamp={NOW_MS * 1000 - 6_000_347}&recvWindow=6000.346", -1021),
+        (f"timestamp={NOW_MS * 1000 + 1_000_001}", -1021),
+        (f"timestamp={NOW_MS}&recvWindow=6000.3461", -1102),
+        (f"timestamp={NOW_MS}&recvWindow=0", -1102),
+    ],
+)
+def test_times_may_have_microseconds(times, code):
+    with pytest.raises(ApiError, check=lambda error: error.code == code) if code else nullcontext():
+        assert account_of(f"{times}&signature={sign(SECRET, times)}") == 7
+
+
+def test_a_public_key_takes_only_the_signature_of_its_private_key():
+    private, other = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
+    key = ApiKey("name", account=7, public_key=pem_of(private))
+    right = signed_by(private, BODY)
+    assert account_of(f"{BODY}&signature={quote(right)}", key) == 7
+    for wrong in (signed_by(other, BODY), signed_by(private, QUERY), right.swapcase(), right[4:], "é", sign("", BODY)):
+        with pytest.raises(ApiError, match="Signature for this request is not valid"):
+            account_of(f"{BODY}&signature={quote(wrong)}", key)
+
+
+def test_other_kinds_of_public_keys_are_refused():
+    for text in ("", pem_of(Ed448PrivateKey.generate())):
+        with pytest.raises(ValueError, match="not an Ed25519 public key"):
+            parse_public_key(text)
 
 
 def test_requests_by_websocket_are_signed_in_alphabetical_order():

@@ -5,6 +5,8 @@ import json
 import socket
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from private_keys import pem_of
 from running_gateway import RunningGateway
 from websockets.asyncio.client import connect
 from websockets.exceptions import InvalidStatus
@@ -43,6 +45,17 @@ def test_a_printed_key_is_in_the_file(tmp_path, capsys):
     printed = json.loads(capsys.readouterr().out)
     (kept,) = read_keys(path)
     assert (kept.account, kept.key, kept.secret) == (printed["account"], printed["apiKey"], printed["secret"])
+
+
+def test_a_key_may_have_a_public_key_and_be_an_operators(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "public.pem").write_text(pem := pem_of(Ed25519PrivateKey.generate()), newline="\r\n")
+    assert main(["access", "key", "--operator", "teacher", "--public-key", "public.pem"]) == Exit.OK
+    (kept,) = read_keys(tmp_path / "web-keys.json")
+    assert (kept.owner, kept.public_key, "secret  " in capsys.readouterr().out) == ("operator teacher", pem, False)
+    for wrong, text in (("", "either ACCOUNT or --operator"), ("7 --public-key web-keys.json", "not an Ed25519")):
+        assert main(["access", "key", *wrong.split()]) == Exit.USAGE
+        assert text in capsys.readouterr().err
 
 
 def test_the_file_of_a_key_is_told(tmp_path, capsys, monkeypatch):

@@ -38,7 +38,7 @@ def refuse(gateway):
     assert gateway.get("/api/v3/account")["code"] == -2014
     assert gateway.signed("GET", "/api/v3/account", structs.replace(key, secret="no"))["code"] == -1022
     large = urllib.request.Request(f"{gateway.base}/api/v3/order", data=b"x" * 70_000, method="POST")
-    assert gateway.request(large) == 413
+    assert gateway.request(large)["code"] == -1101
     assert gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="0.001")["code"] == -1111
     assert gateway.signed("POST", "/api/v3/order/test", key, **LIMIT, side="BUY", price="1") == {}
     assert gateway.signed("GET", "/api/v3/openOrders", key) == []

@@ -8,7 +8,7 @@ import shutil
 import ssl
 import time
 from contextlib import asynccontextmanager, suppress
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urljoin
 from urllib.request import Request
 
 import pytest
@@ -71,10 +71,12 @@ SIGNED = {
     "allOrders": ACME,
     "myTrades": ACME,
     "account.status": {},
+    "account.rateLimits.orders": {},
+    "/sapi/v1/asset/tradeFee": {},
 }
 #: The same of those for everybody.
 PUBLIC = {
-    **{name: {} for name in ("ping", "time", "exchangeInfo")},
+    **{name: {} for name in ("ping", "time", "exchangeInfo", "/sapi/v1/system/status")},
     **dict.fromkeys(("depth", "trades.recent", "trades.historical", "trades.aggregate", "avgPrice"), ACME),
     **dict.fromkeys(("ticker.24hr", "ticker.price", "ticker.book"), ACME),
     **dict.fromkeys(("klines", "uiKlines"), ACME | {"interval": "1m"}),
@@ -82,10 +84,11 @@ PUBLIC = {
 #: These take no key, so they know no account.
 WITHOUT_KEYS = {
     *("/", "/page/{name:path}", "/cluster", "/fapi/v1/exchangeInfo", "/dapi/v1/exchangeInfo"),
+    "/sapi/v1/spot/delist-schedule",
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}"),
     *(f"/sapi/v1/{path}" for path in ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")),
 }
-BY_NAME = {operation.name: operation for operation in OPERATIONS}
+BY_NAME = {operation.name or operation.path: operation for operation in OPERATIONS}
 NOT_PERMITTED = -2015
 
 
@@ -99,12 +102,14 @@ class WebClient:
 
     async def by_rest(self, name, key, values):
         operation = BY_NAME[name]
-        path = f"/api/v3/{operation.path}"
+        path = urljoin("/api/v3/", operation.path)
         if key is None:
             return await asyncio.to_thread(self._http.request, Request(f"{self._http.base}{path}?{urlencode(values)}"))
         return await asyncio.to_thread(self._http.signed, operation.method, path, key, **values)
 
     async def by_socket(self, name, key, values):
+        if name.startswith("/"):
+            return await self.by_rest(name, key, values)
         if key is not None:
             values = values | {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
             values["signature"] = sign(key.secret, payloads_of(values)[0])
@@ -133,11 +138,11 @@ async def web_client(market, directory, certificate="ada"):
 
 
 def test_every_route_of_the_web_gateway_has_a_row():
-    assert {operation.name: operation.is_signed for operation in OPERATIONS} == {
+    assert {name: operation.is_signed for name, operation in BY_NAME.items()} == {
         name: name in SIGNED for name in SIGNED | PUBLIC
     }
     paths = {route.path for route in make_application(None).routes}
-    assert paths == {*WITHOUT_KEYS, "/ws-api/v3", *(f"/api/v3/{operation.path}" for operation in OPERATIONS)}
+    assert paths == {*WITHOUT_KEYS, "/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
 
 
 @pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])

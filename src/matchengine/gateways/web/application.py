@@ -8,102 +8,150 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from http import HTTPStatus
 from importlib.resources import files
 from importlib.resources.abc import Traversable
+from math import ceil
 from pathlib import PurePosixPath
-from typing import Any, Final
+from typing import Any, Final, cast
 from urllib.parse import urljoin
 
 import msgspec
 from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
-from starlette.routing import BaseRoute, Route, WebSocketRoute
+from starlette.routing import BaseRoute, Match, Route, WebSocketRoute
 from starlette.websockets import WebSocket
 
-from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError, unsupported
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterStream
-from matchengine.gateways.web.connection import Room
+from matchengine.gateways.web.connection import Room, WebConnection
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.limits import client_at
 from matchengine.gateways.web.market_streams import MarketStreams
-from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, signed_call
+from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, public_call, require_milliseconds, signed_call
 from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.page_methods import PAGE_OPERATIONS
 from matchengine.gateways.web.parameters import Parameters, parse_form
 from matchengine.gateways.web.request_connection import RequestConnection
 from matchengine.gateways.web.signatures import unsigned
+from matchengine.gateways.web.stream_names import names_in
 
 MAX_BODY_BYTES: Final = 64 * 1024
 #: How long a client may take for the body of a request, in seconds.
 _BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
 MOST_SOCKETS: Final = 800
-#: Of the wallet and of margin trading.
-_LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")
+#: Of the wallet, of margin trading, and of markets that are to be delisted.
+_LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
 
 
-def _json(body: object, status: int = 200) -> Response:
-    headers = {"Retry-After": "1"} if status == HTTPStatus.TOO_MANY_REQUESTS else None
-    return Response(msgspec.json.encode(body), status, headers, media_type="application/json")
+def _json(body: Any, status: int = 200) -> Response:
+    response = Response(msgspec.json.encode(body), status, media_type="application/json")
+    if status == HTTPStatus.TOO_MANY_REQUESTS:
+        response.headers["Retry-After"] = str(ceil((body["data"]["retryAfter"] - body["data"]["serverTime"]) / 1000))
+    elif status in (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.REQUEST_ENTITY_TOO_LARGE):
+        response.headers["Connection"] = "close"  # the rest of the body is not read
+    return response
+
+
+async def _body_of(request: Request) -> str:
+    body = bytearray()
+    try:
+        async with asyncio.timeout(_BODY_TIMEOUT_S):
+            async for part in request.stream():
+                body += part
+                if len(body) > MAX_BODY_BYTES:
+                    detail = f"the body has more than {MAX_BODY_BYTES} bytes"
+                    raise ApiError(-1101, "Too many parameters sent for this endpoint.", 413, detail=detail)
+    except (TimeoutError, ClientDisconnect):
+        raise ApiError(-1000, f"The body of the request has not come within {_BODY_TIMEOUT_S:g} s.", 408) from None
+    return body.decode("utf-8", "replace")
+
+
+async def _call_in(request: Request, gateway: WebGateway, operation: ApiOperation) -> Call:
+    query, body = request.url.query, await _body_of(request)
+    values = parse_form(query, body)
+    require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
+    if not operation.is_signed:
+        return public_call(client_at(request.client), values)
+    key = request.headers.get("x-mbx-apikey", "")
+    return signed_call(gateway.settings.keys, key, [unsigned(query) + unsigned(body)], values)
 
 
 def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request], Any]:
-    async def call(request: Request, body: str) -> Any:
-        query = request.url.query
-        values = parse_form(query, body)
-        if operation.is_signed:
-            key = request.headers.get("x-mbx-apikey", "")
-            signed = [unsigned(query) + unsigned(body)]
-            return await operation.answer(gateway, signed_call(gateway.settings.keys, key, signed, values))
-        return await operation.answer(gateway, Call(Parameters(values), client=client_at(request.client)))
-
     async def answer(request: Request) -> Response:
+        call = public_call(client_at(request.client), {})
+
+        async def handle() -> Any:
+            nonlocal call
+            call = await _call_in(request, gateway, operation)
+            return await operation.answer(gateway, call)
+
         try:
-            async with asyncio.timeout(_BODY_TIMEOUT_S):
-                form = (await request.body()).decode("utf-8", "replace")
-        except TimeoutError:
-            return Response(status_code=HTTPStatus.REQUEST_TIMEOUT, headers={"Connection": "close"})
-        except ClientDisconnect:
-            # No client is left to read this.  As an error, it would leave a traceback in the log.
-            return Response(status_code=400)
-        try:
-            status, body = await outcome_of(call(request, form))
+            status, body = await outcome_of(handle())
         except asyncio.CancelledError:
             # The server stops, and has waited long enough.  By itself it would answer without a code.
             stopped = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
             status, body = stopped.status, stopped.body()
-        return _json(body, status)
+        response = body if isinstance(body, Response) else _json(body, status)
+        weight = str(gateway.limiter.used_weight(call.client))
+        response.headers.update({"X-MBX-USED-WEIGHT": weight, "X-MBX-USED-WEIGHT-1M": weight})
+        if call.key is not None and not call.key.operator and operation.method != "GET":
+            response.headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
+        return response
 
     return answer
+
+
+async def _no_such_route(request: Request, error: Exception) -> Response:
+    """The answer for a path that there is not, or not with this method."""
+    status, path = cast("HTTPException", error).status_code, request.url.path
+    response = _json(unsupported(f"there is no {request.method} {path[:100]}").body(), status)
+    if status == HTTPStatus.METHOD_NOT_ALLOWED:
+        routes = (each for each in request.app.routes if each.matches(request.scope)[0] is Match.PARTIAL)
+        response.headers["Allow"] = ", ".join(sorted(method for each in routes for method in each.methods))
+    return response
 
 
 def _streams(gateway: WebGateway) -> list[BaseRoute]:
     room = Room(MOST_SOCKETS)
 
-    async def plain(socket: WebSocket) -> None:
-        names = socket.path_params.get("names", "").split("/")
-        await room.serve(MarketStreams(socket, gateway, names, is_combined=False))
+    def plain(socket: WebSocket, _options: Parameters) -> WebConnection:
+        return MarketStreams(socket, gateway, names_in(socket.path_params.get("names", "")), is_combined=False)
 
-    async def combined(socket: WebSocket) -> None:
-        names = socket.query_params.get("streams", "").split("/")
-        await room.serve(MarketStreams(socket, gateway, names, is_combined=True))
+    def combined(socket: WebSocket, options: Parameters) -> WebConnection:
+        return MarketStreams(socket, gateway, names_in(options.optional("streams")), is_combined=True)
 
-    async def requests(socket: WebSocket) -> None:
-        await room.serve(RequestConnection(socket, gateway))
+    def requests(socket: WebSocket, options: Parameters) -> WebConnection:
+        return RequestConnection(socket, gateway, tells_limits=options.flag("returnRateLimits", default=True))
 
-    async def nodes(socket: WebSocket) -> None:
-        await room.serve(ClusterStream(socket, gateway.backlog, gateway.cluster))
+    def nodes(socket: WebSocket, _options: Parameters) -> WebConnection:
+        return ClusterStream(socket, gateway.backlog, gateway.cluster)
+
+    def route(path: str, connection_of: Callable[[WebSocket, Parameters], WebConnection]) -> WebSocketRoute:
+        async def serve(socket: WebSocket) -> None:
+            try:
+                options = Parameters({name: value for name, value in socket.query_params.items() if value})
+                require_milliseconds("timeUnit", options.optional("timeUnit"))
+                connection = connection_of(socket, options)
+                options.require_all_read()
+            except ApiError as error:
+                await socket.send_denial_response(_json(error.body(), error.status))
+            else:
+                await room.serve(connection)
+
+        return WebSocketRoute(path, serve)
 
     return [
-        WebSocketRoute("/ws", plain),
-        WebSocketRoute("/ws/{names:path}", plain),
+        route("/ws", plain),
+        route("/ws/{names:path}", plain),
         # ccxt takes an address for that of a spot market only if "/stream" is in it.
-        WebSocketRoute("/stream/ws", plain),
-        WebSocketRoute("/stream/ws/{names:path}", plain),
-        WebSocketRoute("/stream", combined),
-        WebSocketRoute("/ws-api/v3", requests),
-        WebSocketRoute("/cluster", nodes),
+        route("/stream/ws", plain),
+        route("/stream/ws/{names:path}", plain),
+        route("/stream", combined),
+        route("/ws-api/v3", requests),
+        route("/cluster", nodes),
     ]
 
 
@@ -141,7 +189,7 @@ def make_application(gateway: WebGateway) -> Starlette:
         for operation in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS)
     ]
     routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]
-    return Starlette(routes=routes, lifespan=lifespan, max_body_size=MAX_BODY_BYTES)
+    return Starlette(routes=routes, lifespan=lifespan, exception_handlers={HTTPException: _no_such_route})
 
 
 # --- page files ----------------------------------------------------------------------------
@@ -183,7 +231,7 @@ def page_routes() -> list[Route]:
     async def answer(request: Request) -> Response:
         name = request.path_params.get("name", "index.html")
         if name not in found:
-            return Response("there is no such file\n", 404, media_type="text/plain")
+            raise HTTPException(HTTPStatus.NOT_FOUND)
         return Response(found[name], headers={**_HEADERS, "Content-Type": _TYPES[PurePosixPath(name).suffix]})
 
     return [Route("/", answer), Route("/page/{name:path}", answer)]

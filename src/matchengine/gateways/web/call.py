@@ -8,7 +8,6 @@ from secrets import token_bytes
 from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
-from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.v1 import exchange_pb2 as pb
@@ -57,7 +56,7 @@ class Call(NamedTuple):
 
     def idempotency_key(self, step: str) -> pb.IdempotencyKey:
         """The key of one of the call's commands.  It is a hash, because no signature may get into the log."""
-        made_time = self.parameters.number("timestamp", 0) * NS_IN_MS
+        made_time = self.parameters.time_ns("timestamp") if self.parameters.has("timestamp") else 0
         return pb.IdempotencyKey(name=self._hash(f"key of {step}"), made_time=made_time)
 
     def client_id(self, purpose: str) -> str:

@@ -10,10 +10,12 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, cast
 
+from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
+from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.limits import client_at
 from matchengine.replication.auth.handshakes import Handshakes
 
@@ -21,10 +23,19 @@ from matchengine.replication.auth.handshakes import Handshakes
 MOST_CONNECTIONS: Final = 1000
 #: How long a client may take for the head of a request, in seconds.
 _HEAD_TIMEOUT_S: Final = 10.0
+#: How long a connection is kept between two requests.  A client that polls at just this interval would now and then
+#: send into a connection that is being closed, so it is long, and no round number.
+IDLE_TIMEOUT_S: Final = 620
 #: uvicorn answers pings by itself, whether or not the client reads.  So many bytes of pongs may wait.
 _MOST_PONG_BYTES: Final = 64 * 1024
 #: Where a request finds its connection in the state of its ASGI scope.
 _KEY: Final = "matchengine.connection"
+#: In the place of uvicorn's own answer, which is not JSON.
+_BUSY: Final = JSONResponse(
+    ApiError(-1008, "Server is currently overloaded with other requests. Please try again in a few minutes.").body(),
+    503,
+    {"Connection": "close"},
+)
 
 
 class ConnectionLimits:
@@ -33,6 +44,7 @@ class ConnectionLimits:
     def __init__(self, most_of_client: int, certificate: ssl.SSLContext | None) -> None:
         self.most_of_client = most_of_client
         self.open = Counter[str]()
+        self.total = 0
         self._certificate = certificate
         self._accept: Callable[[], asyncio.Protocol] | None = None
 
@@ -41,9 +53,7 @@ class ConnectionLimits:
         if self._accept is None:
             self._accept = partial(_LimitedConnection, self, **settings)
             if certificate := self._certificate:
-                self._accept = Handshakes(
-                    lambda: certificate, self._accept, lambda: MOST_CONNECTIONS - self.open.total()
-                )
+                self._accept = Handshakes(lambda: certificate, self._accept, lambda: MOST_CONNECTIONS - self.total)
         return self._accept()
 
     @staticmethod
@@ -60,9 +70,11 @@ def reporting_requests(application: ASGIApp) -> ASGIApp:
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
             await application(scope, receive, send)
-        else:
-            with scope["state"][_KEY].in_use():
-                await application(scope, receive, send)
+            return
+        connection: _LimitedConnection = scope["state"][_KEY]
+        with connection.in_use():
+            is_refused = scope["type"] == "http" and connection.limits.total >= MOST_CONNECTIONS
+            await (_BUSY if is_refused else application)(scope, receive, send)
 
     return serve
 
@@ -75,9 +87,10 @@ class _LimitedConnection(asyncio.Protocol):
 
     def __init__(self, limits: ConnectionLimits, app_state: dict[str, Any], **settings: Any) -> None:
         self.inner: asyncio.Protocol = H11Protocol(app_state={**app_state, _KEY: self}, **settings)
-        self._limits = limits
+        self.limits = limits
         self._client = ""
         self._requests = 0
+        self._is_idle = False
         self._pong_bytes = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -86,35 +99,43 @@ class _LimitedConnection(asyncio.Protocol):
             return
         self._transport = cast("asyncio.Transport", transport)
         self._client = client_at(transport.get_extra_info("peername"))
-        self._limits.open[self._client] += 1
-        self._await_request()
-        if self._limits.open[self._client] > self._limits.most_of_client:
+        self.limits.open[self._client] += 1
+        self.limits.total += 1
+        self._close_in(_HEAD_TIMEOUT_S)
+        if self.limits.open[self._client] > self.limits.most_of_client:
             self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._timeout.cancel()
-        self._limits.open -= Counter([self._client])
+        self.limits.open -= Counter([self._client])
+        self.limits.total -= 1
         self.inner.connection_lost(exc)
 
-    def _await_request(self) -> None:
+    def _close_in(self, timeout_s: float) -> None:
         # Not abort: a slow client may still be reading the last answer.
-        self._timeout = asyncio.get_running_loop().call_later(_HEAD_TIMEOUT_S, self._transport.close)
+        self._timeout = asyncio.get_running_loop().call_later(timeout_s, self._transport.close)
 
     @contextmanager
     def in_use(self) -> Iterator[None]:
         """A request is served during the block.  The next one may begin before this one has ended."""
         self._requests += 1
+        self._is_idle = False
         self._timeout.cancel()
         try:
             yield
         finally:
             self._requests -= 1
             if not self._requests and not self._transport.is_closing():
-                self._await_request()
+                self._is_idle = True
+                self._close_in(IDLE_TIMEOUT_S)
 
     def data_received(self, data: bytes) -> None:
         if self._transport.is_closing():
             return
+        if self._is_idle:
+            self._is_idle = False
+            self._timeout.cancel()
+            self._close_in(_HEAD_TIMEOUT_S)
         # The application writes from its tasks, so what is written during this call is uvicorn's own.
         before = self._transport.get_write_buffer_size()
         self.inner.data_received(data)

@@ -1,31 +1,30 @@
 """Limits that keep one client, and all clients without a key, from taking the whole gateway.
 
 Rules of this file.  A client is an account if its signature is right, and otherwise an address.  A request that is
-refused here has had no effect.
+refused here has had no effect.  Weight is counted as at Binance, for each minute of the clock, so that a client which
+keeps to the announced limit is never refused for its weight.
 """
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from ipaddress import ip_network
-from typing import Final, NamedTuple
+from math import ceil
+from typing import Any, Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import ApiError
-from matchengine.replication.admission.quotas import ClientRate
+from matchengine.gateways.web.api_errors import too_many
 
-#: A client may use the weight of so many seconds at once.
-_BURST_S: Final = 10.0
+_MINUTE_S: Final = 60
 #: One client has at most one of so many places for requests.
 CLIENT_SHARE: Final = 8
 
 
 class WebLimits(NamedTuple):
-    """The weight of a client's requests in a second (0: any), requests in flight, and connections of an address."""
+    """A client's mean request weight per second (0: any), requests in flight, and connections of an address."""
 
     max_client_weight: int = 200
     max_requests: int = 512
@@ -42,34 +41,65 @@ def client_at(peer: tuple[str, int] | None) -> str:
     return str(ip_network((host.partition("%")[0], 64), strict=False)) if ":" in host else host
 
 
+class IntervalCounts:
+    """A count for each client, which begins at 0 in each interval of ``length_s`` seconds of the clock."""
+
+    def __init__(self, length_s: int, clock: Callable[[], float] = time.time) -> None:
+        self._length_s = length_s
+        self._clock = clock
+        self._interval = 0.0
+        self._counts = Counter[Hashable]()
+
+    def present(self) -> Counter[Hashable]:
+        """The counts of the present interval, to read or to add to."""
+        if self._interval != (interval := self._clock() // self._length_s):
+            self._interval, self._counts = interval, Counter()
+        return self._counts
+
+    def left_ms(self) -> int:
+        """How long the interval of the last counts goes on."""
+        return max(ceil(((self._interval + 1) * self._length_s - self._clock()) * 1000), 1)
+
+
 class RequestLimiter:
     """Admits the requests of a gateway; its methods raise ApiError -1003 beyond the ``limits``."""
 
-    def __init__(self, limits: WebLimits, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, limits: WebLimits, clock: Callable[[], float] = time.time) -> None:
         self._limits = limits
-        self._rate = ClientRate(limits.max_client_weight, clock, _BURST_S)
+        self._most_weight = limits.max_client_weight * _MINUTE_S
+        self._weights = IntervalCounts(_MINUTE_S, clock)
         self._in_flight = Counter[str]()
 
-    async def charge(self, client: str, weight: int) -> None:
-        """Count work for a client; one that is a little ahead of its rate waits."""
-        wait_s = self._rate.take(client, weight)
-        if wait_s is None:
-            limit = f"{self._limits.max_client_weight} request weight per 1 SECOND"
-            raise ApiError(-1003, f"Too much request weight used; current limit is {limit}.", 429)
-        if wait_s:
-            await asyncio.sleep(wait_s)
+    def used_weight(self, client: str) -> int:
+        """The weight of a client's requests in this minute."""
+        return self._weights.present()[client]
 
-    @asynccontextmanager
-    async def admitted(self, client: str, weight: int, *, is_signed: bool = False) -> AsyncIterator[None]:
+    def rate_limits(self, client: str = "") -> list[dict[str, Any]]:
+        """The limit of weight as Binance announces it, with what ``client`` has used of it."""
+        row = {"rateLimitType": "REQUEST_WEIGHT", "interval": "MINUTE", "intervalNum": 1, "limit": self._most_weight}
+        used = {"count": self.used_weight(client)} if client else {}
+        return [row | used] if self._most_weight else []
+
+    def charge(self, client: str, weight: int) -> None:
+        """Count work for a client."""
+        used = self._weights.present()
+        # A request that is heavier than the limit takes a whole minute's, or else no waiting would help it.
+        if used[client] + min(weight, self._most_weight) > self._most_weight > 0:
+            text = f"Too much request weight used; current limit is {self._most_weight} request weight per 1 MINUTE."
+            raise too_many(-1003, text, self._weights.left_ms())
+        used[client] += weight
+
+    @contextmanager
+    def admitted(self, client: str, weight: int, *, is_signed: bool = False) -> Iterator[None]:
         """Charge a request, and count it as in flight during the block."""
-        await self.charge(client, weight)
+        self.charge(client, weight)
         most = self._limits.max_requests
         groups = {client: most // CLIENT_SHARE, "all clients": most}
         if not is_signed:
             groups["clients without a key"] = most // 2
         for group, limit in groups.items():
             if self._in_flight[group] >= limit:
-                raise ApiError(-1003, f"Too many requests queued; current limit is {limit} for {group}.", 429)
+                raise too_many(-1003, f"Too many requests queued; current limit is {limit} for {group}.")
         places = Counter(groups.keys())
         self._in_flight += places
         try:

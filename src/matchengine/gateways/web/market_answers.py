@@ -45,7 +45,9 @@ def book_change(symbol: str, first: int, last: int, changes: tuple[Pairs, Pairs]
 
 def best_prices(symbol: str, bids: Pairs, asks: Pairs) -> dict[str, Any]:
     """A row of ``ticker/bookTicker``; a side without orders has 0."""
-    (bid, bid_quantity), (ask, ask_quantity) = (bids or [("0", "0")])[0], (asks or [("0", "0")])[0]
+    # With the decimals of the other side: nautilus_trader refuses a quote whose sides differ in them.
+    none = [plain(Decimal(text) * 0) for text in (bids or asks or [("0", "0")])[0]]
+    (bid, bid_quantity), (ask, ask_quantity) = bids[0] if bids else none, asks[0] if asks else none
     return {"symbol": symbol, "bidPrice": bid, "bidQty": bid_quantity, "askPrice": ask, "askQty": ask_quantity}
 
 
@@ -202,6 +204,11 @@ def day_row(symbol: str, window: Window, book: pb.DepthResponse, now_ms: int) ->
         "lastId": day.last_id,
         "count": day.trades,
     }
+
+
+def short_day_row(row: dict[str, Any]) -> dict[str, Any]:
+    """The same row of the type ``MINI``."""
+    return {name: value for name, value in row.items() if _DAY_FIELDS[name] in "sohlcvqOCFLn"}
 
 
 _DAY_FIELDS = {

@@ -1,26 +1,32 @@
-"""Methods that read the market."""
+"""Methods that read the market, and the terms on which it trades."""
 
 from __future__ import annotations
 
+import asyncio
+import re
 from functools import partial
 from typing import Any, Final
 
 import msgspec
 
+from matchengine.errors import MatchEngineError
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web import markets
-from matchengine.gateways.web.api_errors import ApiError, missing
+from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import INTERVALS, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms, start_of_day
 from matchengine.gateways.web.markets import Market
+from matchengine.gateways.web.numbers import milliseconds
+from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, read_rows
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
 _MOST_LEVELS: Final = 1000
 _AVERAGE_MINUTES: Final = 5
+_UTC: Final = re.compile(r"[+-]?00?(:00)?")
 
 
 async def ping(_gateway: WebGateway, _call: Call) -> dict[str, Any]:
@@ -33,36 +39,92 @@ async def server_time(_gateway: WebGateway, _call: Call) -> dict[str, int]:
     return {"serverTime": now_ms()}
 
 
+async def system_status(gateway: WebGateway, _call: Call) -> dict[str, Any]:
+    """Whether the cluster answers."""
+    try:
+        await asyncio.wait_for(gateway.markets(), TIMEOUT_S)
+    except (MatchEngineError, TimeoutError):
+        return {"status": 1, "msg": "system_maintenance"}
+    return {"status": 0, "msg": "normal"}
+
+
 async def _chosen(gateway: WebGateway, call: Call) -> tuple[list[Market], bool]:
     """The markets that are asked for, and whether it is a single one by name.  Each of several has a weight."""
-    if call.parameters.has("symbol"):
-        return [await gateway.market(call.parameters.text("symbol"))], True
-    chosen = await _several(gateway, call.parameters)
-    await gateway.limiter.charge(call.client, len(chosen))
-    return chosen, False
+    parameters = call.parameters
+    _require_one_of(parameters, "symbol", "symbols")
+    if is_single := parameters.has("symbol"):
+        chosen = [await gateway.market(parameters.text("symbol"))]
+    elif parameters.has("symbols"):
+        chosen = [await gateway.market(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
+    else:
+        chosen = list((await gateway.markets()).values())
+    gateway.limiter.charge(call.client, 0 if is_single else len(chosen))
+    return await _with_status(gateway, parameters, chosen), is_single
 
 
-async def _several(gateway: WebGateway, parameters: Parameters) -> list[Market]:
-    if not parameters.has("symbols"):
-        return list((await gateway.markets()).values())
+def _require_one_of(parameters: Parameters, *names: str) -> None:
+    if len(sent := [name for name in names if parameters.has(name)]) > 1:
+        raise ApiError(-1128, "Combination of optional parameters invalid.", detail=f"{sent[0]} excludes {sent[1]}")
+
+
+def _list(parameters: Parameters, name: str) -> list[str]:
     try:
-        names = msgspec.json.decode(parameters.text("symbols"), type=list[str])
+        return msgspec.json.decode(text := parameters.text(name), type=list[str])
     except msgspec.DecodeError:
-        raise missing("symbols") from None
-    return [await gateway.market(name) for name in names[:MOST_ROWS]]
+        raise missing(name, wrong(name, text, 'is not a list such as ["A","B"]')) from None
+
+
+async def _with_status(gateway: WebGateway, parameters: Parameters, chosen: list[Market]) -> list[Market]:
+    """The markets that have the ``symbolStatus``, if one is asked for; ApiError if a single one has another."""
+    if not parameters.has("symbolStatus"):
+        return chosen
+    choices = {status: status for status in markets.STATUSES.values()}
+    wanted = parameters.choice("symbolStatus", choices, ApiError(-1122, "Invalid symbolStatus."))
+    found = zip(chosen, await gateway.statuses(chosen), strict=True)
+    matching = [market for market, status in found if markets.status_of(status.rules) == wanted]
+    if parameters.has("symbol") and not matching:
+        raise ApiError(-1220, "The symbol's status does not match the requested symbolStatus.")
+    return matching
+
+
+async def _with_rules(gateway: WebGateway, call: Call) -> list[tuple[Market, pb.InstrumentStatusResponse]]:
+    await gateway.markets()  # an instrument may have got another tick or lot size
+    chosen, _ = await _chosen(gateway, call)
+    return list(zip(chosen, await gateway.statuses(chosen), strict=True))
 
 
 async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The markets and their rules."""
-    await gateway.markets()  # an instrument may have got another tick or lot size
-    chosen, _ = await _chosen(gateway, call)
-    statuses = await gateway.statuses(chosen)
-    return markets.exchange_info(zip(chosen, statuses, strict=True), now_ms())
+    parameters = call.parameters
+    for name in ("permissions", "symbolStatus"):
+        _require_one_of(parameters, "symbol", "symbols", name)
+    permission = parameters.optional("permissions") or "SPOT"
+    permissions = _list(parameters, "permissions") if permission.startswith("[") else [permission]
+    found = await _with_rules(gateway, call)
+    rows = [markets.symbol_row(*each) for each in found if "SPOT" in permissions]
+    if not parameters.flag("showPermissionSets", default=True):
+        rows = [row | {"permissionSets": []} for row in rows]
+    limits = gateway.limiter.rate_limits()
+    return {"timezone": "UTC", "serverTime": now_ms(), "rateLimits": limits, "exchangeFilters": [], "symbols": rows}
+
+
+async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
+    """The fee rates of one market or of all; every account has the same."""
+    await gateway.reader_of(call).last_report()  # refused if the account is not granted
+    return [markets.fee_row(*each) for each in await _with_rules(gateway, call)]
+
+
+async def order_rate(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The account's limit of orders in a second, if it has one, and how many have passed this gateway in this one."""
+    limit = (await gateway.reader_of(call).account_status()).limits.max_rate
+    row = {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": limit}
+    return [row | {"count": gateway.orders.counts.present()[call.account]}] if limit else []
 
 
 async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The best levels of a book."""
     market = await gateway.market(call.parameters.text("symbol"))
+    await _with_status(gateway, call.parameters, [market])
     return answers.book(await gateway.reader.depth(market.symbol, call.parameters.limit(100, _MOST_LEVELS)))
 
 
@@ -92,13 +154,19 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
     interval = parameters.text("interval")
     if interval not in INTERVALS:
         raise ApiError(-1120, "Invalid interval.")
-    limit, until = parameters.limit(DEFAULT_ROWS, MOST_ROWS), min(parameters.number("endTime", 2**62), now_ms())
+    if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
+        raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
+
+    def time_ms(name: str, default: int) -> int:
+        return milliseconds(parameters.time_ns(name)) if parameters.has(name) else default
+
+    limit, until = parameters.limit(DEFAULT_ROWS, MOST_ROWS), min(time_ms("endTime", now_ms()), now_ms())
     symbol = (await gateway.market(parameters.text("symbol"))).symbol
-    since = parameters.number("startTime", start_of_latest(interval, until, limit))
+    since = time_ms("startTime", start_of_latest(interval, until, limit))
     if since > until:
         return []
     # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
-    read = gateway.history.series if parameters.number("startTime", 0) else gateway.history.kept_series
+    read = gateway.history.series if time_ms("startTime", 0) else gateway.history.kept_series
     series = await read(symbol, interval, since, until, limit)
     return [answers.candle_row(candle, interval) for candle in series.first(limit, until)]
 
@@ -118,8 +186,11 @@ async def day(gateway: WebGateway, call: Call) -> Any:
 
     async def read(symbol: str) -> dict[str, Any]:
         window = await gateway.history.window(symbol, start_of_day(now_ms()))
-        return answers.day_row(symbol, window, await gateway.reader.depth(symbol, 1), now_ms())
+        row = answers.day_row(symbol, window, await gateway.reader.depth(symbol, 1), now_ms())
+        return answers.short_day_row(row) if is_short else row
 
+    error = ApiError(-1139, "Invalid ticker type.")
+    is_short = call.parameters.has("type") and call.parameters.choice("type", {"FULL": False, "MINI": True}, error)
     chosen, is_single = await _chosen(gateway, call)
     rows = await gateway.read_each(chosen, read)
     return rows[0] if is_single else rows

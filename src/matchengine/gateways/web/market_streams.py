@@ -40,7 +40,7 @@ class MarketStreams(WebConnection):
         super().__init__(socket, gateway.backlog)
         self._gateway = gateway
         # Some clients put a number there, and subscribe later.
-        self._first = [name for name in names if "@" in name]
+        self._first = [name for name in names if not name.isdigit()]
         self._is_combined = is_combined
         self._subscriptions: dict[str, _Subscription] = {}
 
@@ -97,7 +97,7 @@ class MarketStreams(WebConnection):
     async def _subscribe_all(self, names: Sequence[str]) -> None:
         """Subscribe to all streams that there are, and raise the error of the first that there is not."""
         wrong: ApiError | RefusedError | None = None
-        async with self._gateway.limiter.admitted(self.client, len(names)):
+        with self._gateway.limiter.admitted(self.client, len(names)):
             for name in names:
                 try:
                     await self._subscribe(name)

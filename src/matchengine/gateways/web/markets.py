@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from decimal import Decimal
+from itertools import pairwise
 from typing import Any, Final
 
 import msgspec
 
+from matchengine.gateways.web.numbers import EXACT, plain
 from matchengine.gateways.web.order_requests import ORDER_TYPES
 from matchengine.v1 import exchange_pb2 as pb
 
 _SEPARATORS: Final = "-/_:"
-#: What an exchange with 64-bit ticks and lots accepts if no rule says less.
-_MOST: Final = 2**63 - 1
+#: Of ticks and of lots.
+_MOST_UNITS: Final = 2**63 - 1
+#: The maximum of a filter without a rule, and with one.  Clients with fixed-point numbers drop a market that has more:
+#: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
+_MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
+_MOST_WITH_RULE: Final = Decimal(9 * 10**12)
 _SELF_TRADES: Final = ("NONE", "EXPIRE_TAKER", "EXPIRE_MAKER", "EXPIRE_BOTH", "DECREMENT")
 #: Clients know fewer phases: orders are matched, collected, or not accepted.
-_STATUSES: Final = {
+STATUSES: Final = {
     pb.PHASE_CONTINUOUS: "TRADING",
     pb.PHASE_PRE_OPEN: "BREAK",
     pb.PHASE_OPENING_AUCTION: "BREAK",
@@ -55,21 +61,25 @@ def assets_of(symbol: str, quote: str) -> tuple[str, str]:
     return symbol.removesuffix(quote) or symbol, quote
 
 
-def exchange_info(markets: Iterable[tuple[Market, pb.InstrumentStatusResponse]], now_ms: int) -> dict[str, Any]:
-    """The answer to ``exchangeInfo``."""
-    return {
-        "timezone": "UTC",
-        "serverTime": now_ms,
-        "rateLimits": [],
-        "exchangeFilters": [],
-        "symbols": [_symbol(market, status.rules) for market, status in markets],
-    }
+def status_of(rules: pb.InstrumentRules) -> str:
+    """Binance's word for the phase."""
+    return STATUSES.get(rules.phase, "BREAK")
 
 
-def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
+def fee_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, str]:
+    """A row of ``asset/tradeFee``: parts of the notional, and below 0 for a rebate."""
+    rules = status.rules
+    is_charged = rules.positions or status.instrument.HasField("assets")
+    millionths = (rules.maker_fee - rules.maker_rebate, rules.taker_fee) if is_charged else (0, 0)
+    maker, taker = (plain(Decimal(each) / 1_000_000) for each in millionths)
+    return {"symbol": market.symbol, "makerCommission": maker, "takerCommission": taker}
+
+
+def symbol_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, Any]:
+    """A market in ``exchangeInfo``."""
     return {
         "symbol": market.symbol,
-        "status": _STATUSES.get(rules.phase, "BREAK"),
+        "status": status_of(status.rules),
         "baseAsset": market.base,
         "baseAssetPrecision": market.base_decimals,
         "quoteAsset": market.quote,
@@ -81,6 +91,7 @@ def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
         "icebergAllowed": True,
         "ocoAllowed": True,
         "otoAllowed": False,
+        "opoAllowed": False,
         "quoteOrderQtyMarketAllowed": True,
         "allowTrailingStop": True,
         "cancelReplaceAllowed": True,
@@ -88,7 +99,7 @@ def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
         "pegInstructionsAllowed": True,
         "isSpotTradingAllowed": True,
         "isMarginTradingAllowed": False,
-        "filters": _filters(market, rules),
+        "filters": _filters(market, status),
         "permissions": ["SPOT"],
         "permissionSets": [["SPOT"]],
         "defaultSelfTradePreventionMode": "NONE",
@@ -96,38 +107,65 @@ def _symbol(market: Market, rules: pb.InstrumentRules) -> dict[str, Any]:
     }
 
 
-def _filters(market: Market, rules: pb.InstrumentRules) -> list[dict[str, Any]]:
-    price = {
-        "minPrice": rules.low_price or market.tick_size,
-        "maxPrice": rules.high_price or _largest(market.tick_size),
-        "tickSize": market.tick_size,
-    }
-    lot = {
-        "minQty": rules.min_quantity or market.lot_size,
-        "maxQty": rules.max_quantity or _largest(market.lot_size),
-        "stepSize": market.lot_size,
-    }
-    filters: list[dict[str, Any]] = [{"filterType": "PRICE_FILTER", **price}, {"filterType": "LOT_SIZE", **lot}]
-    if rules.min_amount or rules.max_amount:
-        notional = {"minNotional": rules.min_amount or "0", "maxNotional": rules.max_amount or str(_MOST)}
-        filters.append(
-            {
-                "filterType": "NOTIONAL",
-                **notional,
-                "applyMinToMarket": True,
-                "applyMaxToMarket": True,
-                "avgPriceMins": 0,
-            }
-        )
-    return filters
+def _filters(market: Market, status: pb.InstrumentStatusResponse) -> list[dict[str, Any]]:
+    rules, lot = status.rules, Decimal(market.lot_size)
+    most_lots = min(_units(_most(rules.max_quantity), lot), _MOST_UNITS)
+    return [
+        {"filterType": "PRICE_FILTER", **_price_filter(Decimal(market.tick_size), rules, status.last_price)},
+        {
+            "filterType": "LOT_SIZE",
+            "minQty": rules.min_quantity or market.lot_size,
+            "maxQty": _text(max(most_lots, 1), lot),
+            "stepSize": market.lot_size,
+        },
+        {
+            "filterType": "NOTIONAL",
+            "minNotional": rules.min_amount or "0",
+            "applyMinToMarket": True,
+            "maxNotional": plain(_most(rules.max_amount)),
+            "applyMaxToMarket": bool(rules.max_amount),
+            "avgPriceMins": 0,
+        },
+    ]
 
 
-def _largest(step: str) -> str:
-    """The largest price or quantity of an order, for steps of this size."""
-    whole = step.replace(".", "").lstrip("0") or "1"
-    digits = str(_MOST * int(whole)).rjust(_decimals(step) + 1, "0")
-    decimals = _decimals(step)
-    return f"{digits[:-decimals]}.{digits[-decimals:]}" if decimals else digits
+def _price_filter(tick: Decimal, rules: pb.InstrumentRules, last_price: str) -> dict[str, str]:
+    """Every price that passes is valid.
+
+    Binance has one tick size for all prices.  Of a tick table this is the size at the last price, for the prices at
+    which its multiples are valid.
+    """
+    low = _units(Decimal(rules.low_price or tick), tick)
+    high = max(min(_units(_most(rules.high_price), tick), _MOST_UNITS), low)
+    price = min(max(_units(Decimal(last_price or rules.reference_price or 0), tick), low), high)
+    table = _tick_table(tick, rules)
+    step = next(size for start, size in reversed(table) if start <= price)
+    for (start, size), (end, _) in pairwise([*table, (high, 0)]):
+        if step % size:
+            low, high = (low, min(high, start)) if start > price else (max(low, end), high)
+    ends = {"minPrice": -(-low // step) * step, "maxPrice": high // step * step, "tickSize": step}
+    return {name: _text(ticks, tick) for name, ticks in ends.items()}
+
+
+def _tick_table(tick: Decimal, rules: pb.InstrumentRules) -> list[tuple[int, int]]:
+    """From which price on each step holds, both in ticks."""
+    if rules.price_steps:
+        entries = (entry.partition(":") for entry in rules.price_steps.split())
+        return [(0, 1), *((_units(Decimal(start), tick), _units(Decimal(step), tick)) for start, _, step in entries)]
+    zeros = range(1, len(str(_MOST_UNITS))) if rules.price_digits else ()
+    return [(0, 1), *((10 ** (rules.price_digits + each - 1), 10**each) for each in zeros)]
+
+
+def _most(rule: str) -> Decimal:
+    return min(Decimal(rule), _MOST_WITH_RULE) if rule else _MOST_WITHOUT_RULE
+
+
+def _units(value: Decimal, unit: Decimal) -> int:
+    return int(EXACT.divide_int(value, unit))
+
+
+def _text(units: int, unit: Decimal) -> str:
+    return plain(EXACT.multiply(units, unit))
 
 
 def _decimals(step: str) -> int:

@@ -5,25 +5,30 @@ from __future__ import annotations
 import asyncio
 import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from hashlib import blake2b
 from typing import Any, Final, NamedTuple
+
+import msgspec
 
 from matchengine.gateways.web import market_methods as market
 from matchengine.gateways.web import order_methods as order
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.signatures import authenticate
+from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
 
 #: The weight of a method that answers with up to 1,000 rows.
 _LIST: Final = 5
+#: ccxt signs some requests that need no key.
+_OF_SIGNATURES: Final = ("apiKey", "signature", "timestamp", "recvWindow")
 
 
 class ApiOperation(NamedTuple):
-    """``path`` is below ``/api/v3/`` unless it begins with a slash; ``name`` is that of requests by WebSocket.
+    """``path`` is below ``/api/v3/`` unless it begins with a slash; ``name`` is that by WebSocket, or empty.
 
     A signed method is for the keys of accounts, for those of operators, or with None for both.
     """
@@ -38,10 +43,13 @@ class ApiOperation(NamedTuple):
 
     async def answer(self, gateway: WebGateway, call: Call) -> Any:
         """Handle a call, if the limits admit it."""
-        if self.is_for_operators is not None:
-            call.require_role(is_operator=self.is_for_operators)
-        async with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
-            return await self.handle(gateway, call)
+        call.require_role(is_operator=self.is_for_operators)
+        with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
+            answer = await self.handle(gateway, call)
+        # A method that changes something has to ask this before it does.
+        if self.method == "GET":
+            call.parameters.require_all_read()
+        return answer
 
 
 OPERATIONS: Final = (
@@ -58,6 +66,9 @@ OPERATIONS: Final = (
     ApiOperation("GET", "ticker/24hr", "ticker.24hr", market.day),
     ApiOperation("GET", "ticker/price", "ticker.price", market.last_price),
     ApiOperation("GET", "ticker/bookTicker", "ticker.book", market.best_prices),
+    ApiOperation("GET", "/sapi/v1/system/status", "", market.system_status),
+    ApiOperation("GET", "/sapi/v1/asset/tradeFee", "", market.trade_fees, is_signed=True),
+    ApiOperation("GET", "rateLimit/order", "account.rateLimits.orders", market.order_rate, is_signed=True),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
     ApiOperation("POST", "orderList/oco", "orderList.place.oco", order.place_pair, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
@@ -74,8 +85,14 @@ OPERATIONS: Final = (
 )
 
 
-# --- signed calls --------------------------------------------------------------------------
-# Which account sends a request.
+# --- calls ---------------------------------------------------------------------------------
+# Who sends a request.
+
+
+def public_call(client: str, values: Mapping[str, str]) -> Call:
+    """A request that needs no key."""
+    parameters = Parameters({name: value for name, value in values.items() if name not in _OF_SIGNATURES})
+    return Call(parameters, client=client)
 
 
 def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
@@ -84,7 +101,24 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
         raise ApiError(-2014, "API-key format invalid.", 401)
     parameters = Parameters(values)
     found = authenticate(keys.find(key), payloads, parameters, now_ms())
-    deadline_s, signature = asyncio.get_running_loop().time() + TIMEOUT_S, parameters.text("signature")
-    name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
-    wants_figures = parameters.optional("explain") == "true"
-    return Call(parameters, found.account, deadline_s, found.owner, found, name, wants_figures)
+    signature = parameters.text("signature")
+    return _call_of(found, parameters, base64.b64decode(signature) if found.public_key else bytes.fromhex(signature))
+
+
+def logged_on_call(key: ApiKey, values: Mapping[str, str]) -> Call:
+    """A request without a signature, on a connection that has logged on.  Its parameters tell it from others."""
+    require_recent(parameters := Parameters(values), now_ms())
+    return _call_of(key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
+
+
+def _call_of(key: ApiKey, parameters: Parameters, name: bytes) -> Call:
+    deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
+    return Call(parameters, key.account, deadline_s, key.owner, key, name, parameters.flag("explain"))
+
+
+def require_milliseconds(name: str, unit: str) -> None:
+    """Raise ApiError if a header or an address asks for times in another unit."""
+    if unit.upper() == "MICROSECOND":
+        raise unsupported(wrong(name, unit, "is not supported: answers and events have milliseconds"))
+    if unit.upper() not in ("", "MILLISECOND"):
+        raise ApiError(-1194, "Invalid value for time unit; expected either MICROSECOND or MILLISECOND.")

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
@@ -19,6 +20,8 @@ logger = logging.getLogger(__name__)
 
 #: Less than the time for which clients of Binance wait.
 TIMEOUT_S: Final = 8.0
+#: The commands that count for an account's ``max_rate``.
+_COUNTED: Final = ("new_order", "replace")
 
 
 def has_keys(cluster: ClusterIdentity) -> bool:
@@ -31,8 +34,7 @@ def _not_sent() -> ApiError:
 
 
 def _unknown(detail: str) -> ApiError:
-    text = "Timeout waiting for response from backend server. Send status unknown; execution status unknown."
-    return ApiError(-1007, text, 503, detail=detail)
+    return ApiError(*TIMEOUT, detail=detail)
 
 
 class OrderSession:
@@ -47,6 +49,8 @@ class OrderSession:
         self._cluster = cluster
         self._client: ExchangeClient | None = None
         self._opening = asyncio.Lock()
+        #: The new orders and changes of each account in this second.
+        self.counts = IntervalCounts(1)
 
     @property
     def leader(self) -> str:
@@ -71,6 +75,7 @@ class OrderSession:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
+        self.counts.present().update(each.account for each in batch.commands if each.WhichOneof("command") in _COUNTED)
         try:
             async with asyncio.timeout_at(deadline_s):
                 answer = await self._apply(client, batch)

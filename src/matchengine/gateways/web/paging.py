@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, TypeVar
 
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
-from matchengine.gateways.web.numbers import NS_IN_MS
+from matchengine.gateways.web.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
 
@@ -27,8 +27,9 @@ async def read_rows(
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
     limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
-    since = parameters.number("startTime") * NS_IN_MS if parameters.has("startTime") else None
-    until = (parameters.number("endTime") + 1) * NS_IN_MS if parameters.has("endTime") else None
+    since = parameters.time_ns("startTime") if parameters.has("startTime") else None
+    # Rows have milliseconds, so the end includes all of its own.
+    until = (milliseconds(parameters.time_ns("endTime")) + 1) * NS_IN_MS if parameters.has("endTime") else None
     if since is not None and until is not None and since >= until:
         return []
     rows: list[T] = []

@@ -9,10 +9,13 @@ from typing import Final, TypeVar
 from urllib.parse import parse_qsl
 
 from matchengine.gateways.web.api_errors import ApiError, missing, wrong
+from matchengine.gateways.web.numbers import NS_IN_MS
 
 #: More than any method takes.
 _MOST: Final = 64
 _MOST_DIGITS: Final = 19
+#: As microseconds this is in the year 1973, and as milliseconds in 5138.
+_FIRST_MICROSECOND: Final = 10**14
 _DECIMAL: Final = re.compile(r"[0-9]{1,40}(\.[0-9]{1,20})?")
 
 T = TypeVar("T")
@@ -68,6 +71,11 @@ class Parameters:
             raise missing(name, wrong(name, text, f"is not a whole number from {low} to {high}"))
         return int(text)
 
+    def time_ns(self, name: str) -> int:
+        """A required time, which is sent in milliseconds or in microseconds."""
+        time = self.number(name)
+        return time * (1000 if time >= _FIRST_MICROSECOND else NS_IN_MS)
+
     def decimal(self, name: str) -> Decimal:
         """The value of a required parameter, a decimal number."""
         text = self.text(name)
@@ -75,9 +83,9 @@ class Parameters:
             raise missing(name, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
         return Decimal(text)
 
-    def flag(self, name: str) -> bool:
-        """A Boolean, which is false if it is missing.  Clients in Python write ``True``."""
-        text = self.optional(name) or "false"
+    def flag(self, name: str, *, default: bool = False) -> bool:
+        """A Boolean.  Clients in Python write ``True``."""
+        text = self.optional(name) or str(default)
         if text.lower() not in ("true", "false"):
             detail = wrong(name, text, "is neither true nor false")
             raise ApiError(-1100, f"Illegal characters found in parameter '{name}'.", detail=detail)

@@ -1,45 +1,73 @@
-"""Connections for requests by WebSocket, and for the user data stream: ``/ws-api/v3``."""
+"""Connections for requests by WebSocket, and for the user data stream: ``/ws-api/v3``.
+
+Rules of this file.  Requests begin in the order in which they came, and a logon or logout takes effect before it first
+waits.  So a client need not wait for its answer before it sends the next request.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from starlette.websockets import WebSocket
 
 from matchengine.gateways.web.account_feed import EVENTS, AccountFeed
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.operations import OPERATIONS, signed_call
+from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
-from matchengine.gateways.web.signatures import payloads_of
+from matchengine.gateways.web.signatures import ApiKey, payloads_of
 
-_OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS}
+_OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS if operation.name}
 #: Requests of one connection that are in flight; further ones are not read meanwhile.
 _AT_ONCE: Final = 32
+_LOGON: Final = "session.logon"
+_SUBSCRIBE: Final = "userDataStream.subscribe"
+_SUBSCRIBE_SIGNED: Final = "userDataStream.subscribe.signature"
+
+
+class _Subscription(NamedTuple):
+    feed: AccountFeed
+    subscriber: Subscriber
+    ends_with_session: bool
 
 
 class RequestConnection(WebConnection):
-    """A client that sends requests."""
+    """A client that sends requests.  With ``tells_limits``, answers have ``rateLimits`` unless a request declines."""
 
-    def __init__(self, socket: WebSocket, gateway: WebGateway) -> None:
+    def __init__(self, socket: WebSocket, gateway: WebGateway, *, tells_limits: bool = True) -> None:
         super().__init__(socket, gateway.backlog)
         self._gateway = gateway
+        self._tells_limits = tells_limits
+        self._connected_ms = now_ms()
+        #: The key of the session, and since when it is that.
+        self._key: ApiKey | None = None
+        self._logged_on_ms = 0
         self._room = asyncio.Semaphore(_AT_ONCE)
         self._tasks: set[asyncio.Task[None]] = set()
         self._numbers = count()
-        self._accounts: dict[int, tuple[AccountFeed, Subscriber]] = {}
+        self._subscriptions: dict[int, _Subscription] = {}
         self._has_left = False
         #: The gap of a user data stream.  The connection then begins no more requests.
         self._gap = ""
+        #: The methods that are about the connection itself.
+        self._own: dict[str, Callable[[Call], Awaitable[Any]]] = {
+            _LOGON: self._log_on,
+            "session.status": self._status,
+            "session.logout": self._log_out,
+            "session.subscriptions": self._list,
+            _SUBSCRIBE: self._subscribe,
+            _SUBSCRIBE_SIGNED: self._subscribe,
+            "userDataStream.unsubscribe": self._unsubscribe,
+        }
 
     async def received(self, text: str) -> None:
         """See :class:`WebConnection`."""
@@ -63,77 +91,134 @@ class RequestConnection(WebConnection):
 
     async def _answer(self, text: str) -> None:
         name: object = None
-        try:
+        client, tells_limits = self.client, self._tells_limits
+
+        async def handle() -> Any:
+            nonlocal name, client, tells_limits
             request = parse_request(text)
-            name = request.get("id")
-            status, body = await outcome_of(self._execute(request))
-        except ApiError as error:
-            status, body = error.status, error.body()
-        content = {"result": body} if status == 200 else {"error": body}
-        self.tell({"id": name, "status": status, **content, "rateLimits": []})
-
-    async def _execute(self, request: Mapping[str, Any]) -> Any:
-        method, values = str(request.get("method")), request.get("params") or {}
-        if not isinstance(values, dict):
-            raise ApiError(-1000, "Invalid request: params is not an object.")
-        if method == "userDataStream.subscribe.signature":
-            call = self._signed(values)
+            name, method = request.get("id"), str(request.get("method")).removeprefix("v3/")
+            if not isinstance(values := request.get("params") or {}, dict):
+                raise ApiError(-1000, "Invalid request: params is not an object.")
+            tells_limits = Parameters(texts_of(values)).flag("returnRateLimits", default=tells_limits)
+            call = self._call_of(method, values)
+            client = call.client
+            if method in _OPERATIONS:
+                return await _OPERATIONS[method].answer(self._gateway, call)
             call.require_role()
-            async with self._gateway.limiter.admitted(call.client, 1, is_signed=True):
-                return await self._follow(call)
-        if method == "userDataStream.unsubscribe":
-            self._unfollow(values.get("subscriptionId"))
-            return {}
-        operation = _OPERATIONS.get(method)
-        if operation is None:
-            raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
-        call = self._signed(values) if operation.is_signed else Call(Parameters(texts_of(values)), client=self.client)
-        return await operation.answer(self._gateway, call)
+            with self._gateway.limiter.admitted(client, 1, is_signed=call.key is not None):
+                return await self._own[method](call)
 
-    def _signed(self, values: Mapping[str, Any]) -> Call:
+        status, body = await outcome_of(handle())
+        limits = {"rateLimits": self._gateway.limiter.rate_limits(client)} if tells_limits else {}
+        self.tell({"id": name, "status": status, "result" if status == 200 else "error": body, **limits})
+
+    def _call_of(self, method: str, values: Mapping[str, Any]) -> Call:
+        """The call of a request: by its own signature, or else by the key of the session if it needs one."""
+        if method not in _OPERATIONS and method not in self._own:
+            raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
+        if self._key is not None and not self._is_valid(self._key):
+            self._end_session()
+            if method != _LOGON:
+                raise ApiError(*NOT_PERMITTED, detail="the key of this session has been revoked")
         texts = texts_of(values)
-        key = texts.pop("apiKey", "")
-        # It is not a term of an order, and ccxt always sends it.  There are no such limits to return.
         texts.pop("returnRateLimits", None)
-        return signed_call(self._gateway.settings.keys, key, payloads_of(values), texts)
+        is_signed = method in _OPERATIONS and _OPERATIONS[method].is_signed
+        if is_signed and self._key is not None and "signature" not in texts:
+            if texts.pop("apiKey", self._key.key) != self._key.key:
+                raise missing("signature", "apiKey is not that of this session")
+            return logged_on_call(self._key, texts)
+        if is_signed or method in (_LOGON, _SUBSCRIBE_SIGNED):
+            return signed_call(self._gateway.settings.keys, texts.pop("apiKey", ""), payloads_of(values), texts)
+        call = public_call(self.client, texts)
+        if method != _SUBSCRIBE:
+            return call
+        if self._key is None:
+            raise ApiError(-1002, "You are not authorized to execute this request.", 401, detail=f"send {_LOGON} first")
+        return call._replace(account=self._key.account, client=self._key.owner, key=self._key)
+
+    def _is_valid(self, key: ApiKey | None) -> bool:
+        """Whether a key is still there, with the same secret and account."""
+        return key is not None and self._gateway.settings.keys.find(key.key) == key
+
+    # --- the session -----------------------------------------------------------------------
+
+    async def _log_on(self, call: Call) -> dict[str, Any]:
+        call.parameters.require_all_read()
+        self._key, self._logged_on_ms = call.key, now_ms()
+        return await self._status(call)
+
+    async def _log_out(self, call: Call) -> dict[str, Any]:
+        call.parameters.require_all_read()
+        self._end_session()
+        return await self._status(call)
+
+    def _end_session(self) -> None:
+        self._key = None
+        self._terminate([number for number, each in self._subscriptions.items() if each.ends_with_session])
+
+    async def _status(self, call: Call) -> dict[str, Any]:
+        call.parameters.require_all_read()
+        return {
+            "apiKey": self._key.key if self._key else None,
+            "authorizedSince": self._logged_on_ms if self._key else None,
+            "connectedSince": self._connected_ms,
+            "returnRateLimits": self._tells_limits,
+            "serverTime": now_ms(),
+            "userDataStream": bool(self._subscriptions),
+        }
 
     # --- the user data stream --------------------------------------------------------------
 
-    async def _follow(self, call: Call) -> dict[str, int]:
-        feed, number = self._gateway.feed_of(call), next(self._numbers)
+    async def _subscribe(self, call: Call) -> dict[str, int]:
+        call.parameters.require_all_read()
+        feed, ends_with_session = self._gateway.feed_of(call), not call.parameters.has("signature")
         await feed.catch_up()
-        if any(feed is followed for followed, _ in self._accounts.values()):
+        if ends_with_session and self._key is None:
+            raise ApiError(*NOT_PERMITTED, detail="the session has ended meanwhile")
+        if any(feed is each.feed for each in self._subscriptions.values()):
             # Each would get every event.
             raise ApiError(-2035, "User Data Stream subscription already active.")
+        number = next(self._numbers)
 
         def subscriber(events: StreamEvents) -> None:
             self._gap = self._gap or events.gap
-            if events.gap or not self._has_its_key(call):
-                self._unfollow(number)
-                events = StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}])
-            self.push(events.wrapped(f'{{"subscriptionId":{number},"event":'))
+            if events.gap or not self._is_valid(call.key):
+                self._terminate([number])
+            else:
+                self._push_events(number, events)
             self._close_after_gap()
 
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_left:
             feed.subscribe(EVENTS, subscriber)
-            self._accounts[number] = (feed, subscriber)
+            self._subscriptions[number] = _Subscription(feed, subscriber, ends_with_session)
         return {"subscriptionId": number}
 
-    def _has_its_key(self, call: Call) -> bool:
-        """Whether the key of a call is still there, with the same secret and account."""
-        return call.key is not None and self._gateway.settings.keys.find(call.key.key) == call.key
-
-    def _unfollow(self, number: object) -> None:
+    async def _unsubscribe(self, call: Call) -> dict[str, Any]:
         """Without a number, all subscriptions end."""
-        for each in [each for each in self._accounts if number in (None, each)]:
-            feed, subscriber = self._accounts.pop(each)
-            feed.unsubscribe(EVENTS, subscriber)
+        parameters = call.parameters
+        numbers = [parameters.number("subscriptionId")] if parameters.has("subscriptionId") else [*self._subscriptions]
+        parameters.require_all_read()
+        self._terminate(numbers)
+        return {}
+
+    async def _list(self, call: Call) -> list[dict[str, int]]:
+        call.parameters.require_all_read()
+        return [{"subscriptionId": number} for number in self._subscriptions]
+
+    def _terminate(self, numbers: list[int]) -> None:
+        for number in numbers:
+            if ended := self._subscriptions.pop(number, None):
+                ended.feed.unsubscribe(EVENTS, ended.subscriber)
+                self._push_events(number, StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}]))
+
+    def _push_events(self, number: int, events: StreamEvents) -> None:
+        self.push(events.wrapped(f'{{"subscriptionId":{number},"event":'))
 
     def leave(self) -> None:
         """See :class:`WebConnection`.  Orders that are in flight are sent all the same."""
         self._has_left = True
-        self._unfollow(None)
+        self._terminate([*self._subscriptions])
 
 
 def texts_of(values: Mapping[str, Any]) -> dict[str, str]:

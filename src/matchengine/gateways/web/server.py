@@ -16,7 +16,7 @@ import uvicorn
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.application import make_application
-from matchengine.gateways.web.connection_limits import MOST_CONNECTIONS, ConnectionLimits, reporting_requests
+from matchengine.gateways.web.connection_limits import IDLE_TIMEOUT_S, ConnectionLimits, reporting_requests
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.replication.config import check_address
 from matchengine.util.bind_errors import bind_failure
@@ -94,7 +94,7 @@ def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
             access_log=False,
             proxy_headers=False,
             server_header=False,
-            limit_concurrency=MOST_CONNECTIONS,
+            timeout_keep_alive=IDLE_TIMEOUT_S,
             h11_max_incomplete_event_size=_MAX_HEAD_BYTES,
             timeout_graceful_shutdown=_TIMEOUT_S,
         )

@@ -13,18 +13,20 @@ import hashlib
 import hmac
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from decimal import Decimal
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlencode
 
 import msgspec
 
-from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
+from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing, wrong
+from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.gateways.web.parameters import Parameters
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-_DEFAULT_WINDOW_MS: Final = 5000
+_DEFAULT_WINDOW_MS: Final = Decimal(5000)
 _MAX_WINDOW_MS: Final = 60_000
 _MAX_AHEAD_MS: Final = 1000
 
@@ -118,16 +120,25 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     ``key`` is the one that the request names, None if there is no such key.
     """
     signature = parameters.text("signature")
-    timestamp = parameters.number("timestamp")
-    window = parameters.number("recvWindow", _DEFAULT_WINDOW_MS, low=1, high=_MAX_WINDOW_MS)
+    parameters.text("timestamp")
     if key is None:
         raise ApiError(*NOT_PERMITTED)
     if not any(_has_signed(key, payload, signature) for payload in payloads):
         raise ApiError(-1022, "Signature for this request is not valid.")
+    require_recent(parameters, now_ms)
+    return key
+
+
+def require_recent(parameters: Parameters, now_ms: int) -> None:
+    """Raise ApiError unless the ``timestamp`` of a request is within its ``recvWindow``."""
+    timestamp = Decimal(parameters.time_ns("timestamp")) / NS_IN_MS
+    window = parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
+    if not 0 < window <= _MAX_WINDOW_MS or window * 1000 % 1:
+        rule = f"is not above 0 and up to {_MAX_WINDOW_MS} ms, with at most 3 decimals"
+        raise missing("recvWindow", wrong("recvWindow", str(window), rule))
     if timestamp > now_ms + _MAX_AHEAD_MS:
         detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {_MAX_AHEAD_MS}"
         raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
     if now_ms - timestamp > window:
         detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"
         raise ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
-    return key

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -31,6 +32,11 @@ _SOURCES: Final = {
     **dict.fromkeys(("depth", "depth5", "depth10", "depth20", "bookTicker"), StreamSource.BOOK),
 }
 _PACES: Final = ("", "100ms", "1000ms")
+
+
+def names_in(address: str) -> list[str]:
+    """The names of streams in an address.  A slash separates them, unless it is part of a symbol."""
+    return re.findall(r"[^/][^@]*(?:@[^/]*)?", address)
 
 
 def parse_stream(name: str) -> StreamName:
