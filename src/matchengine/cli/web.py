@@ -56,7 +56,7 @@ def web(
     insecure
         Listen beyond the loopback interface without `--https`.
     max_client_weight
-        Weight of the requests of one account or address in a second; 0 for no limit. An order weighs 1.
+        Request weight of one account or address per second, counted by the minute; 0 for no limit. An order weighs 1.
     max_requests
         Requests in flight. Clients without a key have half of them together, and one client has an eighth.
     max_client_connections
