@@ -43,7 +43,6 @@ def test_the_documented_examples_are_right():
         (f"{QUERY}&signature={WHOLE}", {}, -1102),
         (f"{QUERY}&{BODY}&signature={WHOLE}", {"now_ms": NOW_MS + 5000}, -1021),
         (f"{QUERY}&{BODY}&signature={WHOLE}", {"now_ms": NOW_MS - 1002}, -1021),
-        (f"{QUERY}&{BODY.replace('5000', '60001')}&signature={WHOLE}", {}, -1102),
     ],
 )
 def test_other_requests_are_refused(form, options, code):
@@ -66,6 +65,7 @@ def test_a_request_is_as_old_as_its_window_at_most():
         (f"timestamp={NOW_MS * 1000 + 1_000_001}", -1021),
         (f"timestamp={NOW_MS}&recvWindow=6000.3461", -1102),
         (f"timestamp={NOW_MS}&recvWindow=0", -1102),
+        (f"timestamp={NOW_MS}&recvWindow=60000.001", -1102),
     ],
 )
 def test_times_may_have_microseconds(times, code):
