@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 
 from fix_rules import Checker
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.codec import BEGIN, Decoder, frame, pack
 from matchengine.gateways.fix.times import format_time
 
 TIMEOUT_S = 30
@@ -16,10 +16,11 @@ TIMEOUT_S = 30
 class FixClient:
     """Talks with the gateway at ``address``.  ``messages`` has all that is not of the session layer.
 
-    Each message is checked against the rules of FIX.  ``tls`` is an SSLContext with its certificate.
+    Each message of FIX 4.4 is checked against its rules.  ``tls`` is an SSLContext with its certificate.
     """
 
     def __init__(self, address, comp_id, target="MATCHENGINE", tls=None):
+        self.begin = BEGIN
         self.tls = tls
         self.address = address
         self.header = [(49, comp_id), (56, target)]
@@ -61,7 +62,7 @@ class FixClient:
     def _write(self, kind, fields):
         if self._socket is not None:
             with suppress(OSError):
-                self._socket.sendall(frame(kind, pack(fields)))
+                self._socket.sendall(frame(kind, pack(fields), self.begin))
 
     def next(self):
         """The next message in the order of the numbers; None if the connection has ended."""
@@ -79,7 +80,9 @@ class FixClient:
                 self._asked = self.next_in
                 self.send("2", (7, self.next_in), (16, 0))
             if number == self.next_in:
-                self._checker.check(message)
+                assert message.begin == self.begin
+                if self.begin == BEGIN:
+                    self._checker.check(message)
                 self.next_in = int(message.get(36)) if message.type == "4" else number + 1
                 if message.type == "1":
                     self.send("0", (112, message.get(112)))

@@ -14,6 +14,7 @@ from tests.docs.page_blocks import run_by
 
 from go_programs import module_directory
 from matchengine.gateways.fix.codec import frame, pack
+from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, to_42
 from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
@@ -95,12 +96,33 @@ def once(heard, exec_type):
     return [*{exec_id: name for _, name, exec_id in found}.values()]
 
 
-async def start_trader(directory, program, *addresses):
+@pytest.mark.long
+def test_quickfixgo_trades_with_fix_42(tmp_path, go_programs):
+    dictionary = module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX42.xml"
+    program = [str(go_programs["quickfixgo"] / "quickfixgo")], dictionary
+
+    async def scenario(cluster, gateway):
+        async with ExchangeClient(cluster.addresses, account=2) as client:
+            await client.new_order("ACME", SELL, "1", "99.95", cl_ord_id="offer")
+        trader = await start_trader(tmp_path, program, gateway.address, gateway.address, begin="FIX.4.2")
+        trader.stdin.write(b"1\n")
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                heard = [(await trader.stdout.readline()).split()[:2] for _ in range(2)]
+        finally:
+            trader.kill()
+            await trader.communicate()
+        assert heard == [[b"0", b"order-1"], [b"2", b"order-1"]]
+
+    run(tmp_path, 1, scenario)
+
+
+async def start_trader(directory, program, *addresses, begin="FIX.4.4"):
     (host, _, port), (host_1, _, port_1) = [address.rpartition(":") for address in addresses]
     settings = directory / "client.cfg"
     command, dictionary = program
     (shown,) = run_by(__file__, "docs/fix.md")
-    shown = shown.changed({"=store": f"={directory}/store", "127.0.0.1": host, "=9878": f"={port}"})
+    shown = shown.changed({"=store": f"={directory}/store", "127.0.0.1": host, "=9878": f"={port}", "FIX.4.4": begin})
     more = MORE_SETTINGS.format(dictionary=dictionary, directory=directory, host_1=host_1, port_1=port_1)
     settings.write_text(more + shown.text)
     return await asyncio.create_subprocess_exec(*command, settings, stdin=PIPE, stdout=PIPE)
@@ -125,11 +147,15 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
         answers.extend(alice.messages)
 
     run(tmp_path, 1, scenario)
-    assert {answer.type for answer in answers} == {*"389SWXYfjry", "AE", "AO", "AP", "AQ"}
+    assert {answer.type for answer in answers} == {*"389SWXYdfhjry", "AE", "AO", "AP", "AQ"}
     lines = [frame(answer.type, pack(answer.fields)) for answer in answers]
     header = [(tag, answers[0].get(tag)) for tag in (49, 56, 34, 52)]
     kind, body = news("Headline", "Text")
     lines.append(frame(kind, pack([*header, *body])))
+    # The same as a client of 4.2 gets it.  Its definitions have one more field.
+    for answer in (each for each in answers if each.type in TYPES_42):
+        fields = [*answer.fields, *([(393, 1)] if answer.type == "d" else [])]
+        lines.append(frame(answer.type, to_42(answer.type, pack(fields)), FIX_42))
     verdicts = subprocess.run(command, input=b"\n".join(lines), capture_output=True, check=True).stdout
     assert verdicts.decode().splitlines() == ["valid"] * len(lines)
 
@@ -158,6 +184,9 @@ def ask_for_everything(alice):
         (1, "R", (131, "both"), (146, 1), acme, (38, 1)),
         (1, "x", (320, "all"), (559, 4)),
         (1, "e", (324, "now"), acme, (263, 0)),
+        (1, "c", (320, "all"), (321, 3)),
+        (1, "c", (320, "none"), (321, 0), (55, "NONE")),
+        (1, "g", (335, "now"), (263, 0)),
         (1, "E", (66, "list")),
         (1, "V", (262, "none"), (263, 0), *market, (55, "NONE")),
         (1, "V", (262, "levels"), (263, 0), *market, acme),

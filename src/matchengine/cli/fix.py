@@ -37,7 +37,7 @@ def fix(
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
-    """Serve FIX 4.4 clients until SIGTERM or Ctrl-C.
+    """Serve clients of FIX 4.4 and 4.2 until SIGTERM or Ctrl-C.
 
     Example: `matchengine fix --session ALICE=1 --session BOB=2`
 

@@ -312,8 +312,8 @@ async def test_what_is_not_offered_is_refused_by_its_name(desk):
         assert await at.hear(1, (281, 58)) == ["Y: 8 MDEntryType(269) 5 is not one of 0, 1, 2, 4, 7, 8, B"]
         at.alice.send("AF", (584, "mass"), (585, 8))
         assert await at.hear(1, (379, 58)) == ["j: mass MassStatusReqType(585) 8 is not one of 1, 7"]
-        at.alice.send("g", (335, "session"), (263, 0))
-        at.alice.send("c", (320, "definition"), (321, 3))
+        at.alice.send("BE", (923, "session"))
+        at.alice.send("v", (320, "definition"))
         assert await at.hear(2, (379, 380)) == ["j: session 3", "j: definition 3"]
         assert await at.reader.open_orders() == []
 

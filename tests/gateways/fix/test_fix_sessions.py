@@ -136,8 +136,9 @@ async def test_a_refused_logon_says_why_and_disturbs_no_gateway(venue, caplog):
         for _ in ("this gateway", "another one"):
             for fields in ({}, {553: "alice"}, {**known, 553: "bob"}, {**known, 554: "secret\xe4", 141: "Y"}):
                 assert await here.refusal(fields) == "Username(553) or Password(554) is missing or wrong"
-            for begin in ("FIX.4.2", "FIXT.1.1"):
-                assert await here.refusal({1137: 9}, begin) == f"BeginString(8) {begin} is not supported; use FIX.4.4"
+            for begin in ("FIX.4.1", "FIXT.1.1"):
+                refusal = f"BeginString(8) {begin} is not supported; use FIX.4.2 or FIX.4.4"
+                assert await here.refusal({1137: 9}, begin) == refusal
             assert (
                 await here.refusal({**known, 55: "X"}) == "invalid Logon: Tag not defined for this message type, tag 55"
             )

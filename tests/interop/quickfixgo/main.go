@@ -80,6 +80,7 @@ func order(name string) *quickfix.Message {
 	message := quickfix.NewMessage()
 	message.Header.SetString(tag.MsgType, string(enum.MsgType_ORDER_SINGLE))
 	message.Body.SetString(tag.ClOrdID, name)
+	message.Body.SetString(tag.HandlInst, string(enum.HandlInst_AUTOMATED_EXECUTION_ORDER_PRIVATE_NO_BROKER_INTERVENTION))
 	message.Body.SetString(tag.Symbol, "ACME")
 	message.Body.SetString(tag.Side, string(enum.Side_BUY))
 	message.Body.SetString(tag.OrderQty, "1")

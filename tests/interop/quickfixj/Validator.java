@@ -6,9 +6,10 @@ import quickfix.Message;
 /** Checks each line of standard input as a session of QuickFIX/J checks a message, and prints "valid" or the mistake. */
 public final class Validator {
   public static void main(String[] arguments) throws Exception {
-    DataDictionary dictionary = new DataDictionary("FIX44.xml");
+    DataDictionary older = new DataDictionary("FIX42.xml"), newer = new DataDictionary("FIX44.xml");
     BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
     for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+      DataDictionary dictionary = line.startsWith("8=FIX.4.2") ? older : newer;
       try {
         dictionary.validate(new Message(line, dictionary, true));
         System.out.println("valid");

@@ -16,5 +16,10 @@
       <artifactId>quickfixj-messages-fix44</artifactId>
       <version>2.3.2</version>
     </dependency>
+    <dependency>
+      <groupId>org.quickfixj</groupId>
+      <artifactId>quickfixj-messages-fix42</artifactId>
+      <version>2.3.2</version>
+    </dependency>
   </dependencies>
 </project>

@@ -27,6 +27,7 @@ from matchengine.gateways.fix.dictionary import (
     Dictionary,
     Problem,
 )
+from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.times import format_time, parse_time
 
@@ -41,12 +42,15 @@ BUSINESS_REJECT: Final = "j"
 _MASS_CANCEL: Final = "q"
 _SESSION_TYPES: Final = frozenset([HEARTBEAT, TEST_REQUEST, RESEND_REQUEST, REJECT, SEQUENCE_RESET, LOGOUT, LOGON])
 _ALWAYS_ANSWERED: Final = frozenset([LOGOUT, RESEND_REQUEST])
-#: All message types of FIX 4.4.
-_TYPES: Final = frozenset(
-    [*"0123456789ABCDEFGHJKLMNPQRSTVWXYZabcdefghijklmnopqrstuvwxyz"]
-    + [f"A{letter}" for letter in "ABCDEFGHIJKLMNOPQRSTUVWXYZ"]
-    + [f"B{letter}" for letter in "ABCDEFGH"]
-)
+#: All message types, by the BeginString of each version that is offered.
+_TYPES: Final = {
+    FIX_42: TYPES_42,
+    BEGIN: TYPES_42.union(
+        "nopqrstuvwxyz",
+        (f"A{letter}" for letter in "ABCDEFGHIJKLMNOPQRSTUVWXYZ"),
+        (f"B{letter}" for letter in "ABCDEFGH"),
+    ),
+}
 
 SECOND: Final = 1_000_000_000
 #: How far the clocks of both sides may differ.
@@ -129,6 +133,8 @@ class FixSession:
         #: Why the last connection ended.
         self.reason = ""
         self.dictionary = dictionary
+        #: The version of the last Logon that began a connection.
+        self._begin = BEGIN
         self._ids = f"49={own_id}\x0156={peer_id}\x01"
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
@@ -185,6 +191,7 @@ class FixSession:
         if self.reason:
             return False
         self.is_connected = True
+        self._begin = logon.begin
         self.output.clear()
         self._early.clear()
         self._heard = now
@@ -319,8 +326,9 @@ class FixSession:
 
     def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
         if self.is_connected:
-            before, behind = f"{self._ids}34=", f"\x0152={sending_time}\x01"
-            self.output += b"".join([frame(kind, f"{before}{n}{behind}{body}") for n, body in enumerate(bodies, first)])
+            before, behind, begin = f"{self._ids}34=", f"\x0152={sending_time}\x01", self._begin
+            numbered = enumerate([to_42(kind, body) for body in bodies] if begin == FIX_42 else bodies, first)
+            self.output += b"".join([frame(kind, f"{before}{n}{behind}{body}", begin) for n, body in numbered])
             if len(self.output) > _MOST_OUTPUT:
                 self.disconnected("the client asks for too much at a time")
 
@@ -370,7 +378,7 @@ class FixSession:
 
     def _take(self, message: Message, now: int) -> list[Message]:
         text, kind = message.values.get(34, ""), message.type
-        if message.begin != BEGIN:
+        if message.begin != self._begin:
             self.log_out("Incorrect BeginString", now)
             return []
         if not (text.isascii() and text.isdigit() and len(text) < 19):
@@ -388,7 +396,7 @@ class FixSession:
         if number < self.next_in and not is_free and message.get(43) != "Y":
             self._end_too_low(number, now)
             return []
-        problem = self._header_problem(message, now) if message.is_correct else self._problem(message, now)
+        problem = self._problem(message, now)
         is_next = number == self.next_in and not is_reset
         if problem is not None:
             self.next_in += is_next
@@ -452,6 +460,8 @@ class FixSession:
     def _pass_on(self, message: Message, now: int) -> list[Message]:
         """The message for the application, if that can have such a message."""
         if message.is_correct:  # only a type that the dictionary has is checked
+            if self._begin == FIX_42:
+                from_42(message)
             return [message]
         # The other side may not know this type either: the two would answer each other for ever.
         if message.type != BUSINESS_REJECT:
@@ -536,7 +546,7 @@ class FixSession:
         self.is_connected = False
 
     def _problem(self, message: Message, now: int) -> Problem | None:
-        if message.type not in _TYPES:
+        if message.type not in _TYPES[self._begin]:
             return Problem(INVALID_TYPE)
         if message.type not in self.dictionary:
             return None
@@ -555,8 +565,8 @@ class FixSession:
 
 def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
     """What is wrong with a Logon whatever its session is, or ``""``."""
-    if logon.begin != BEGIN:
-        return f"BeginString(8) {logon.begin} is not supported; use {BEGIN}"
+    if logon.begin not in _TYPES:
+        return f"BeginString(8) {logon.begin} is not supported; use {' or '.join(_TYPES)}"
     problem = dictionary.check(logon)
     if problem is not None:
         return f"invalid Logon: {_text_of(problem)}, tag {problem.tag}"

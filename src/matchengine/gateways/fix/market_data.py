@@ -18,12 +18,16 @@ from matchengine.gateways.fix import market_entries as market
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, FixSession, business_reject
 from matchengine.gateways.fix.market_entries import MarketEntries
+from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.reports import Body
 from matchengine.gateways.fix.times import format_time, parse_time
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STATUS_REQUEST: Final = "e"
 _STATUS: Final = "f"
+_SESSION_REQUEST: Final = "g"
+#: By the type of a request for a status: that of its answer, and what makes the fields.
+_STATUSES: Final = {_STATUS_REQUEST: (_STATUS, market.security_status), _SESSION_REQUEST: ("h", market.session_status)}
 _SNAPSHOT: Final = "W"
 _CHANGES: Final = "X"
 _REFUSED: Final = "Y"
@@ -100,15 +104,17 @@ class MarketData:
             self._end(name)
 
     def receive(self, request: Message) -> None:
-        """Take a MarketDataRequest or a SecurityStatusRequest."""
+        """Take a MarketDataRequest, a SecurityStatusRequest or a TradingSessionStatusRequest."""
         if request.get(43) == "Y" and parse_time(request.get(122)) < self._session.began:
             return  # it was for an earlier connection, and must not end or refuse what the client has requested since
         if request.get(263) == _END:
             self._end(_name_of(request))
         elif _name_of(request) in self._subscriptions:
             self._refuse(request, _DUPLICATE, "the id of this request is in use")
-        elif request.type == _STATUS_REQUEST:
-            self._begin(request, [partial(self._publish_status, request)], 1)
+        elif request.type in _STATUSES:
+            symbol = request.get(55 if request.type == _STATUS_REQUEST else 336)
+            publish = partial(self._publish_status, request, symbol) if symbol else partial(self._follow_all, request)
+            self._begin(request, [publish], 1)
         else:
             self._begin_market_data(request)
 
@@ -139,8 +145,27 @@ class MarketData:
             publishers.append(partial(self._publish_day, wish))
         self._subscriptions[_name_of(request)].tasks.update(self._run(request, publishers))
 
+    async def _follow_all(self, request: Message) -> None:
+        """Publish the status of each instrument that is listed now."""
+        symbols = [each.symbol for each in (await self._reader.instruments()).instruments if not each.delisted]
+        if not symbols:
+            raise RefusedError("no instrument is listed")
+        if request.get(263) == _ONCE:
+            for symbol in symbols:
+                await self._publish_status(request, symbol)
+                await self._until_read()
+            return
+        if not self._has_room(len(symbols) - 1):
+            raise RefusedError(f"a client can follow {_MOST_STREAMS} streams; name a TradingSessionID(336)")
+        tasks = self._subscriptions[_name_of(request)].tasks
+        tasks.update(self._run(request, [partial(self._publish_status, request, symbol) for symbol in symbols]))
+        self._subscriptions[_name_of(request)] = _Subscription(tasks, len(symbols))
+
+    def _has_room(self, streams: int) -> bool:
+        return streams + sum(each.streams for each in self._subscriptions.values()) <= _MOST_STREAMS
+
     def _begin(self, request: Message, publishers: Iterable[_Publisher], streams: int) -> None:
-        if streams + sum(each.streams for each in self._subscriptions.values()) > _MOST_STREAMS:
+        if not self._has_room(streams):
             self._refuse(request, _TOO_SLOW, f"a client can follow {_MOST_STREAMS} streams")
         else:
             self._subscriptions[_name_of(request)] = _Subscription(self._run(request, publishers), streams)
@@ -169,19 +194,17 @@ class MarketData:
                 del self._subscriptions[name]
 
     def _refuse(self, request: Message, reason: int, text: str) -> None:
-        if request.type != _STATUS_REQUEST:
+        if request.type not in _STATUSES:
             self._send(_REFUSED, [(262, request.get(262)), (281, reason), (58, text)])
-        elif reason == _UNKNOWN_SYMBOL:
-            self._send_status(request, [(326, market.UNKNOWN_STATUS), (58, text)])
+        elif request.type == _STATUS_REQUEST and reason == _UNKNOWN_SYMBOL:
+            names = [(tag, request.get(tag)) for tag in (324, 55)]
+            self._send(_STATUS, [*names, (326, market.UNKNOWN_STATUS), (58, text)])
         else:
             self._send(BUSINESS_REJECT, business_reject(request, 0, text))
 
     def _send(self, kind: str, body: Body) -> None:
         self._session.send(kind, body, time.time_ns())
         self._on_change()
-
-    def _send_status(self, request: Message, body: Body) -> None:
-        self._send(_STATUS, [(324, request.get(324)), (55, request.get(55)), *body])
 
     def _send_changes(self, wish: _Wish, before: MarketEntries, now: MarketEntries) -> None:
         if changes := market.difference(before, now, wish.symbol):
@@ -239,14 +262,15 @@ class MarketData:
                 before = now
                 await self._until_read()
 
-    async def _publish_status(self, request: Message) -> None:
+    async def _publish_status(self, request: Message, symbol: str) -> None:
+        (kind, fields_of), id_tag = _STATUSES[request.type], REQUEST_IDS[request.type]
         before: Body = []
-        async with aclosing(self._reader.follow_status(request.get(55))) as statuses:
+        async with aclosing(self._reader.follow_status(symbol)) as statuses:
             async for status in statuses:
-                now = market.security_status(status)
+                now = fields_of(status)
                 # Nodes repeat the status to show that they are alive.
                 if now != before:
-                    self._send_status(request, now)
+                    self._send(kind, [(id_tag, request.get(id_tag)), *now])
                 if request.get(263) == _ONCE or status.instrument.delisted:
                     return
                 before = now
@@ -254,7 +278,7 @@ class MarketData:
 
 
 def _name_of(request: Message) -> _RequestName:
-    return request.type, request.get(324 if request.type == _STATUS_REQUEST else 262)
+    return request.type, request.get(REQUEST_IDS[request.type])
 
 
 def _wishes_of(request: Message) -> list[_Wish]:

@@ -39,6 +39,17 @@ _TRADING_STATUSES: Final = {
     pb.PHASE_DELISTED: 19,
 }
 UNKNOWN_STATUS: Final = 20
+#: TradSesStatus (340): halted, open, closed, pre-open and pre-close.
+_SESSION_STATUSES: Final = {
+    pb.PHASE_HALTED: 1,
+    pb.PHASE_CONTINUOUS: 2,
+    pb.PHASE_CLOSED: 3,
+    pb.PHASE_DELISTED: 3,
+    pb.PHASE_PRE_OPEN: 4,
+    pb.PHASE_OPENING_AUCTION: 4,
+    pb.PHASE_VOLATILITY_AUCTION: 4,
+    pb.PHASE_CLOSING_AUCTION: 5,
+}
 
 
 class EntryName(NamedTuple):
@@ -125,10 +136,18 @@ def _price(entry: EntryName) -> Body:
     return [(270, entry.price)] if entry.price else []
 
 
+def _phase(status: pb.InstrumentStatusResponse) -> tuple[int, str]:
+    return 625, pb.Phase.Name(status.rules.phase).removeprefix("PHASE_")
+
+
+def session_status(status: pb.InstrumentStatusResponse) -> Body:
+    """The fields of a TradingSessionStatus behind its request's id.  Each instrument is a trading session."""
+    return [(336, status.instrument.symbol), _phase(status), (340, _SESSION_STATUSES[status.rules.phase])]
+
+
 def security_status(status: pb.InstrumentStatusResponse) -> Body:
-    """The fields of a SecurityStatus behind its names: the phase and, while orders cross, the result of an auction."""
-    phase = status.rules.phase
-    body: Body = [(625, pb.Phase.Name(phase).removeprefix("PHASE_")), (326, _TRADING_STATUSES[phase])]
+    """The fields of a SecurityStatus behind its request's id: the phase, and the result of an auction now."""
+    body: Body = [(55, status.instrument.symbol), _phase(status), (326, _TRADING_STATUSES[status.rules.phase])]
     if status.auction_price:
         for tag, side in ((330, pb.SIDE_BUY), (331, pb.SIDE_SELL)):
             surplus = status.surplus if status.surplus_side == side else 0

@@ -24,7 +24,8 @@ from matchengine.gateways.fix.dictionary import (
 _NAME: Final = at_most(64)
 
 FIELDS: Final = {
-    **dict.fromkeys((11, 37, 41, 55, 115, 116, 128, 129, 131, 144, 145, 262, 320, 324, 568, 581, 584, 710, 790), _NAME),
+    **dict.fromkeys((11, 37, 41, 55, 115, 116, 128, 129, 131, 144, 145), _NAME),
+    **dict.fromkeys((262, 320, 324, 335, 336, 568, 581, 584, 710, 790), _NAME),
     7: WHOLE,
     16: WHOLE,
     18: Format("[0-9A-Za-e](?: [0-9A-Za-e])*+", WRONG_VALUE),
@@ -60,6 +61,7 @@ FIELDS: Final = {
     266: FLAG,
     267: WHOLE,
     269: Format("[0-9A-C]", WRONG_VALUE),
+    321: one_of("0 1 2 3"),
     384: WHOLE,
     386: WHOLE,
     432: DATE,
@@ -116,6 +118,7 @@ ORDERS: Final = {
 #: Questions: instruments, open orders, trades, positions, and the price of a quantity.
 QUERIES: Final = {
     "x": _request((320, 559), (55, 263), {}),
+    "c": _request((320, 321), (55, 263), {}),
     "AF": _request((584, 585), (1, 54, 55), {}),
     "AD": _request((568, 569), (11, 17, 37, 54, 55, 263, 527, 571, 580, 880), {}),
     "AN": _request((710, 724, 1, 581, 715, 60), (55, 263)),
@@ -126,6 +129,7 @@ QUERIES: Final = {
 MARKET_DATA: Final = {
     "V": _request((262, 263, 264, 267, 146), (265, 266), {267: RepeatingGroup(269), **_SYMBOLS}),
     "e": _request((324, 55, 263), (), {}),
+    "g": _request((335, 263), (336,), {}),
 }
 
 #: The tag of the id by which a BusinessMessageReject names a request, also one of a type that is not offered.

@@ -19,6 +19,7 @@ from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
+from matchengine.gateways.fix.fix42 import FIX_42
 from matchengine.gateways.fix.orders import SIDES, account_of, check_account, check_values, plain_number
 from matchengine.gateways.fix.reports import Body, OutgoingMessage, flag, new_id
 from matchengine.gateways.fix.settings import SessionSettings
@@ -28,6 +29,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 
 _QUOTE: Final = "S"
+_SECURITY_DEFINITION: Final = "d"
 _SECURITY_LIST: Final = "y"
 _POSITIONS_ACK: Final = "AO"
 _POSITION_REPORT: Final = "AP"
@@ -38,6 +40,9 @@ _FRAGMENT: Final = 100
 #: SecurityRequestResult (560) and PosReqResult (728).
 _VALID: Final = 0
 _NOTHING_FOUND: Final = 2
+#: SecurityResponseType (323).
+_ACCEPTED: Final = 1
+_CANNOT_MATCH: Final = 6
 #: QuoteType (537).
 _INDICATIVE: Final = 0
 #: By the client's side: the tags of price and size.  A buyer gets an offer.
@@ -46,6 +51,7 @@ _QUOTED_SIDES: Final = {pb.SIDE_BUY: (133, 135), pb.SIDE_SELL: (132, 134)}
 _OFFERED: Final = {
     54: ("Side", [*SIDES]),
     263: ("SubscriptionRequestType", ["0"]),
+    321: ("SecurityRequestType", ["0", "3"]),
     559: ("SecurityListRequestType", ["0", "4"]),
     569: ("TradeRequestType", ["0", "1"]),
     585: ("MassStatusReqType", ["1", "7"]),
@@ -101,6 +107,7 @@ class Queries:
             return _refusal(request, "Symbol(55) is missing")
         answer = {
             "x": self._instruments,
+            "c": self._definitions,
             "AF": self._orders,
             "AD": self._trades,
             "AN": self._positions,
@@ -108,9 +115,22 @@ class Queries:
         }[request.type]
         return await answer(request)
 
+    async def _listed(self, request: Message) -> list[pb.Instrument]:
+        known = (await self._reader.instruments()).instruments
+        return [each for each in known if not each.delisted and request.get(55) in ("", each.symbol)]
+
+    async def _definitions(self, request: Message) -> list[OutgoingMessage]:
+        found = await self._listed(request)
+        if len(found) > _MOST_ANSWERS:
+            return _refusal(request, f"more than {_MOST_ANSWERS} instruments are listed; name a Symbol(55)")
+        # TotalNumSecurities, which 4.2 requires here and 4.4 does not allow.
+        total: Body = [(393, len(found))] if request.begin == FIX_42 else []
+        bodies: list[Body] = [[(323, _ACCEPTED), *_definition(each)] for each in found] or [[(323, _CANNOT_MATCH)]]
+        name = (320, request.get(320))
+        return [OutgoingMessage(_SECURITY_DEFINITION, [name, (322, new_id()), *total, *body]) for body in bodies]
+
     async def _instruments(self, request: Message) -> list[OutgoingMessage]:
-        listed = [each for each in (await self._reader.instruments()).instruments if not each.delisted]
-        found = [each for each in listed if request.get(55) in ("", each.symbol)]
+        found = await self._listed(request)
         name = (320, request.get(320))
         if not found:
             return [OutgoingMessage(_SECURITY_LIST, [name, (322, new_id()), (560, _NOTHING_FOUND)])]
@@ -193,6 +213,13 @@ class Queries:
         return (
             [OutgoingMessage(_QUOTE, body)] if has_price else _refusal(request, "the book has no order to trade with")
         )
+
+
+def _definition(instrument: pb.Instrument) -> Body:
+    currency: Body = [(15, instrument.assets.quote)] if instrument.HasField("assets") else []
+    # Neither version has a field for the tick size, and 4.2 has none for the lot size.
+    sizes = f"tick size {instrument.tick_size}, lot size {instrument.lot_size}"
+    return [(55, instrument.symbol), *currency, (58, sizes), (561, instrument.lot_size)]
 
 
 def _is_meant(request: Message, order: pb.OrderResponse) -> bool:
