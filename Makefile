@@ -8,7 +8,7 @@ SHELL := /bin/bash
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 PREFIX ?= $(HOME)/.local
-TESTS ?= --brief
+TESTS ?= --skip=long --skip=exhaustive
 PARTS ?=
 BESIDE ?=
 # All other versions in PATH that can compile the kernel. A version manager also has commands for those that it does not run.

@@ -18,7 +18,7 @@ from hypothesis import settings
 import grpc_settings  # noqa: F401 - before any import of grpc
 from fork_server import ForkingPopen
 from go_programs import GoPrograms
-from long_tests import skip_long_tests
+from long_tests import skip_marked
 from matchengine.cli.kernel_build import is_stale
 from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
@@ -39,7 +39,7 @@ os.environ.setdefault("MATCHENGINE_COMPILE", "0")
 def pytest_addoption(parser: pytest.Parser) -> None:
     """``--rewrite-traces`` writes what the cores say now into the golden traces; review it as a diff."""
     parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/replication/raft/traces")
-    parser.addoption("--brief", action="store_true", help="skip the tests with the mark long")
+    parser.addoption("--skip", action="append", default=[], help="skip the tests with this mark: long or exhaustive")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -68,8 +68,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
     The last fifth of the others comes at the end, where a long test would leave the other workers idle.
     """
-    if config.getoption("--brief"):
-        skip_long_tests(items)
+    for mark in config.getoption("--skip"):
+        skip_marked(items, mark)
     waiting = [item for item in items if item.get_closest_marker("integration")]
     # In a fixed order that mixes the files: those of one file often wait, or compute, all at the same time.
     waiting.sort(key=lambda item: zlib.crc32(item.nodeid.encode()))

@@ -1,6 +1,6 @@
-"""What ``pytest --brief`` leaves out, so that the first ``make test`` of a newcomer stays short.
+"""What ``make test`` and ``.ci/run`` leave out to keep to their times: the marks ``long`` and ``exhaustive``.
 
-A test with the mark ``long`` is skipped.  With ``long(every=5)``, the first of each five of its cases still runs.
+With ``every=5``, the first of each five cases of a test still runs.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from collections.abc import Iterable
 import pytest
 
 
-def skip_long_tests(items: Iterable[pytest.Item]) -> None:
-    """Mark the long ones as skipped; ``items`` are in the order of their collection."""
+def skip_marked(items: Iterable[pytest.Item], name: str) -> None:
+    """Skip those with the mark ``name``; ``items`` are in the order of their collection."""
     cases = Counter[str]()
     for item in items:
-        if mark := item.get_closest_marker("long"):
+        if mark := item.get_closest_marker(name):
             test, every = item.nodeid.partition("[")[0], mark.kwargs.get("every")
             if every is None or cases[test] % every:
-                item.add_marker(pytest.mark.skip(reason="it takes long; `make test TESTS=tests` and .ci/run run it"))
+                item.add_marker(pytest.mark.skip(reason=f"it is {name}; `make test TESTS=tests` runs it"))
             cases[test] += 1

@@ -104,7 +104,8 @@ def book(changes):
     return {level: (str(total), count) for level, (total, count) in levels.items()}
 
 
-@pytest.mark.parametrize("what", [(), pytest.param(("ACME", "--account", str(MAKER)), marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("what", [(), ("ACME", "--account", str(MAKER))])
 def test_an_archiver_that_is_killed_writes_each_row_once(tmp_path, what):
     async def run():
         cluster = LocalCluster(1, tmp_path)

@@ -88,7 +88,7 @@ def test_a_release_runs_its_own_source(tmp_path):
     assert subprocess.check_output(command, text=True) == "earlier\n"
 
 
-@pytest.mark.long
+@pytest.mark.exhaustive
 @pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_the_parts_run():

@@ -62,6 +62,7 @@ def while_it_hammers(start, act, count):
     raise AssertionError(f"{MOST_ATTEMPTS} hammers were faster than what was to happen meanwhile")
 
 
+@pytest.mark.exhaustive(every=2)
 @pytest.mark.long(every=3)
 def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_path):
     """As its README has it: two members, a hammer in the background, another leader meanwhile; then one is killed."""

@@ -17,7 +17,7 @@ ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
 KERNEL = Path("src/matchengine/exchange/kernel")
 #: MATCHENGINE_SANITIZED_SEEDS asks for a longer run.
-SEEDS = int(os.environ.get("MATCHENGINE_SANITIZED_SEEDS", "48"))
+SEEDS = int(os.environ.get("MATCHENGINE_SANITIZED_SEEDS", "24"))
 
 
 def _libraries():

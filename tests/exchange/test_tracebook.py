@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from pathlib import Path
 
@@ -22,8 +21,6 @@ CASES = 9
 DIFFERENCES = {
     "tick-grid": (1, "$.observation.outcome.reason", None, "INVALID_ORDER"),
 }
-#: The package's own length of a trace takes too long for ``make test``; .ci/run asks for it.
-LENGTH = {} if os.environ.get("MATCHENGINE_LONG_TRACES") == "1" else {"events_per_trace": 12}
 #: The 200 traces of a profile are several campaigns, so that workers can share them.
 CAMPAIGNS = 4
 
@@ -41,11 +38,12 @@ def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
     } == DIFFERENCES
 
 
-@pytest.mark.long(every=CAMPAIGNS)
+@pytest.mark.long
+@pytest.mark.exhaustive(every=CAMPAIGNS)
 @pytest.mark.parametrize("seed", range(CAMPAIGNS))
 @pytest.mark.parametrize("profile", campaign_profile_names())
 def test_generated_traces(profile, seed):
     """In this process, because to start one for each trace would take longer than the trace."""
-    result = run_campaign(TracebookAdapter, profile=profile, seed=seed, traces=200 // CAMPAIGNS, **LENGTH)
+    result = run_campaign(TracebookAdapter, profile=profile, seed=seed, traces=200 // CAMPAIGNS)
     assert result.failure is None, result.failure.minimization
     assert result.semantic_coverage.uncovered_capabilities == ()

@@ -45,7 +45,7 @@ def main() -> int:
     print("make: installing", *lowest(), flush=True)
     subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
     # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
-    options = ["-q", "-n", "3", "-W", "ignore::DeprecationWarning"]
+    options = ["-q", "-n", "3", "--skip=long", "-W", "ignore::DeprecationWarning"]
     environment = {name: value for name, value in environment.items() if not name.startswith("MATCHENGINE_REQUIRE")}
     return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
 

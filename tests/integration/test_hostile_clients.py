@@ -34,6 +34,7 @@ MOST_MIB = 500
 APART = ("descriptors at their limit of 256", "messages of 64 MiB", "a clock a day off")
 
 
+@pytest.mark.long
 def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     (order_entry,) = free_addresses(1)
     node = start_node("nodeA", "--bootstrap", "--order-entry", order_entry).leads()

@@ -62,6 +62,7 @@ def _reasons(answers):
             yield from (Reason(fields[3]) for fields in REPORT.iter_unpack(body))
 
 
+@pytest.mark.exhaustive(every=5)
 @pytest.mark.long(every=8)
 @pytest.mark.parametrize(
     ("level", "present", "later"),

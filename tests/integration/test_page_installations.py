@@ -88,12 +88,14 @@ def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
     assert found.splitlines()[-1] == str(tmp_path / ".local" / "bin" / "matchengine")
 
 
+@pytest.mark.exhaustive
 def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
     (library,), (_, tables) = run_by(__file__, "docs/library.md"), run_by(__file__, "docs/data.md")
     printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")
     printed(reader, f"{tables.text}python -c 'import matchengine.data, pandas'")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("namespaces")
 def test_nodes_are_installed_as_services_on_three_machines(reader):
     if not shutil.which("systemctl") or Path(sys.base_prefix).is_relative_to(Path.home()):

@@ -39,6 +39,7 @@ def test_one_durable_node(shared_data, matchengine_process, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_three_nodes_that_lose_their_leader_twice(shared_data, matchengine_process, tmp_path):
     path = shared_data / "flash" / "flash-crash-50000-seed3.bin.xz"
     arguments = ("--format", "flash", "--nodes", 3, "--kill-leader-at", "0.3,0.7", "--json", "--work-dir", tmp_path)
@@ -72,7 +73,7 @@ def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, m
     assert len(set(result["state_hashes"])) == 1
 
 
-@pytest.mark.long
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_real_morning_on_the_other_engine_and_on_both(morning, go_programs, matchengine_process, engine):
     done = matchengine_process(
@@ -123,6 +124,7 @@ def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     assert (done.last["trade_differences"], done.last["book_differences"]) == (1, 0)
 
 
+@pytest.mark.exhaustive(every=2)
 @pytest.mark.long(every=3)
 @pytest.mark.parametrize("engine", ["matchengine", *ENGINES])
 def test_the_demonstration(matchengine_process, request, engine):
@@ -136,6 +138,7 @@ def test_the_demonstration(matchengine_process, request, engine):
     assert "watch it at http://127.0.0.1:" in done.out
 
 
+@pytest.mark.exhaustive(every=2)
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "ctrl_c"),

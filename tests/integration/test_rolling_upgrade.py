@@ -520,16 +520,17 @@ async def shut_out(cluster, old_program, before):
     assert last_words in former.last_words()
 
 
-@pytest.mark.long(every=6)
+@pytest.mark.exhaustive(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("older", "before", "order"),
     [
+        ("machine_level_6_program", Levels(3, 6), "leader first"),
+        ("machine_level_5_program", Levels(2, 5), "leader last"),
         ("old_program", Levels(), "leader first"),
         ("old_program", Levels(), "leader last"),
         ("machine_level_0_program", Levels(2, 0), "leader first"),
         ("machine_level_0_program", Levels(2, 0), "leader last"),
-        ("machine_level_5_program", Levels(2, 5), "leader last"),
-        ("machine_level_6_program", Levels(3, 6), "leader first"),
     ],
 )
 def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, request, older, before, order):

@@ -43,6 +43,7 @@ def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
     cluster.check_logs()
 
 
+@pytest.mark.exhaustive(every=2)
 @pytest.mark.long(every=6)
 @each_cluster
 @pytest.mark.parametrize("kind", KINDS)

@@ -8,7 +8,8 @@ pytestmark = pytest.mark.integration
 each_version = pytest.mark.parametrize("version", scenes.VERSIONS)
 
 
-@pytest.mark.long(every=5)
+@pytest.mark.long
+@pytest.mark.exhaustive(every=4)
 @each_version
 def test_two_of_an_old_version_and_one_of_ours(cluster, version):
     """Whichever kind leads may be killed, and the others find a leader, though old ones know no pre-vote."""
@@ -21,6 +22,7 @@ def test_two_of_an_old_version_and_one_of_ours(cluster, version):
     cluster.check_logs()
 
 
+@pytest.mark.exhaustive(every=4)
 @pytest.mark.long
 @each_version
 def test_one_of_an_old_version_and_two_of_ours(cluster, version, raftadmins_of_the_day):

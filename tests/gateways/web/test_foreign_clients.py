@@ -64,6 +64,7 @@ async def trade(directory):
         assert "signature" not in log
 
 
+@pytest.mark.long
 def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
     require_package("ccxt")
     require_package("binance")

@@ -50,6 +50,7 @@ def told(plan: Plan, workload: Workload | None = None) -> list[str]:
     return failure_report(first, shrink(first, workload, runs=8), workload).split("\n")
 
 
+@pytest.mark.long
 def test_a_failure_is_reported_with_its_command_and_its_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RaftLog, "is_up_to_date", always)
     kinds = (Fault.PARTITION, Fault.KILL, Fault.PAUSE, Fault.ONE_WAY)

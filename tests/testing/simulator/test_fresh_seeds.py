@@ -21,6 +21,7 @@ DISKS = "power,torn-sector,rot,write-error,sync-error,full-disk,hanging-disk,kil
 CHANGES = "membership,rejoin,wipe,transfer,power,kill,pause,partition,one-way,loss,broken-stream,snapshot"
 
 
+@pytest.mark.exhaustive(every=3)
 @pytest.mark.long(every=4)
 @pytest.mark.parametrize(
     "plan",

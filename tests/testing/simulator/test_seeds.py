@@ -48,6 +48,7 @@ def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
     assert found.stdout.strip() == trace_hash()
 
 
+@pytest.mark.exhaustive(every=3)
 @pytest.mark.long
 @pytest.mark.integration
 @pytest.mark.parametrize("version", ["3.12", "3.13", "3.14"])

@@ -82,7 +82,8 @@ BUGS = {
 }
 
 
-@pytest.mark.long(every=5)
+@pytest.mark.long
+@pytest.mark.exhaustive(every=2)
 @pytest.mark.parametrize("rule", BUGS)
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     for _ in range(4):
