@@ -23,6 +23,7 @@ ROUNDS ?= 10
 VERSIONS ?=
 MUTANTS ?=
 CHAOS_MINUTES ?= 5
+VENUE ?=
 WEB ?= 127.0.0.1:8080
 # For nautilus_trader and hummingbot. pyenv runs only the versions that are selected.
 PYTHON312 ?= env PYENV_VERSION=3.12 python3.12
@@ -46,7 +47,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients freqtrade nautilus hummingbot notebook-packages notebook screenshot bench wheel lowest install clean
+.PHONY: help venv kernel up demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients freqtrade nautilus hummingbot notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -83,6 +84,9 @@ $(COMPILED): setup.py $(CYTHON) | $(STAMP)
 	@find src -name '*.so' -delete
 	@$(BIN)/python setup.py --quiet build_ext --inplace
 	@touch $@
+
+up: $(DEMO_READY) ## Run an exchange with simulated traders, until Ctrl-C; VENUE=venue.toml runs that of a file
+	$(BIN)/matchengine up $(VENUE)
 
 demo: $(DEMO_READY) ## Run three nodes under a stream of orders, and kill the leader half-way
 	$(BIN)/matchengine demo

@@ -103,10 +103,9 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
     assert f"--listen: cannot bind {address}: the port is in use" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("command", ["web", "demo --web 127.0.0.1:1"])
+@pytest.mark.parametrize("command", ["web", "up", "demo --web 127.0.0.1:1"])
 def test_a_missing_package_is_named(monkeypatch, capsys, command):
-    for name in ("matchengine.gateways.web.server", "matchengine.tools.demo.open_market"):
-        monkeypatch.delitem(sys.modules, name, raising=False)
+    monkeypatch.delitem(sys.modules, "matchengine.gateways.web.server", raising=False)
     monkeypatch.setitem(sys.modules, "uvicorn", None)
     assert main(command.split()) == 3
     said = capsys.readouterr().err

@@ -28,6 +28,7 @@ OTHER = "src/matchengine/exchange/loops.pyx"
         ("kernel", (*INSTALLED, MODULE, OTHER), 1),
         ("kernel", (OTHER, *INSTALLED, MODULE), 0),
         ("kernel", (*INSTALLED, MODULE, ".venv/.installed"), 0),
+        ("up", INSTALLED[:1], 0),
         ("demo", INSTALLED[:1], 0),
         ("demo-web", INSTALLED[:1], 0),
         ("demo", (*INSTALLED, MODULE, SOURCE), 1),

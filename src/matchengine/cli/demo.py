@@ -4,14 +4,31 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
+from matchengine.cli.up import run_venue
+from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine
+from matchengine.replication.config import check_address
 from matchengine.tools.demo.demonstration import run_demo
 from matchengine.tools.demo.screen import screen
+from matchengine.tools.up.running import RunningVenue
+from matchengine.tools.venue_file.reading import read_venue
+from matchengine.util.printable import json_line
 
-_BEGIN = "starting three nodes ..."
+_VENUE = """
+venue = {{ port = 0, web = {web}, insecure = true }}
+assets = {{ USD.decimals = 2, DEMO.decimals = 0 }}
+accounts.visitor = {{ number = 1, funds = {{ USD = "1000000", DEMO = "10000" }}, key = true }}
+
+[instruments.DEMO]
+base = "DEMO"
+quote = "USD"
+maker_fee = 100
+taker_fee = 300
+flow = {{ price = "100", volatility = 1, rate = 60, seed = {seed} }}
+"""
 
 
 def demo(
@@ -53,14 +70,25 @@ def demo(
             complain(f"--{name} {value:g} is not from {low} to {high}")
             return Exit.USAGE
     if web:
-        try:
-            from matchengine.tools.demo.open_market import run_open_market  # noqa: PLC0415 - its packages are optional
-        except ModuleNotFoundError as error:
-            raise missing_package(error, "web") from error
-        print(_BEGIN, flush=True)
-        run(run_open_market(web, seed, work_dir))
+        check_address("--web", web)
+        with work_directory(work_dir) as directory:
+            file = directory / "demo.toml"
+            file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63))
+            run_venue(read_venue(file), _welcome)
         return Exit.OK
-    print(_BEGIN, flush=True)
+    print("starting three nodes ...", flush=True)
     result = run(run_demo(seconds, seed, rate, screen(), work_dir, engine))
     print(result.text(), flush=True)
     return Exit.OK if result.good else Exit.FAILED
+
+
+def _welcome(venue: RunningVenue) -> str:
+    key = venue.keys["visitor"]
+    lines = [
+        f"http://{venue.web}/",
+        f"  to trade there: API key {key.key}",
+        f"                  secret  {key.secret}",
+        "  to see it survive, kill a node; it is started again:",
+        *(f"    kill -9 {node.pid}  # {node.id}" for node in venue.cluster.nodes),
+    ]
+    return "\n".join(lines)

@@ -40,6 +40,7 @@ app = App(
 for _name, _place in {
     "init": "venue_file:init",
     "apply": "venue_file:apply",
+    "up": "up:up",
     "node": "node:app",
     "member": "member:app",
     "raftadmin": "raftadmin:raftadmin",

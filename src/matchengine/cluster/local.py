@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
@@ -63,7 +63,7 @@ class LocalCluster:
 
     With ``order_entry`` each of them has a port for binary order entry.  ``certificates`` is the directory of an
     authority that has certificates for ``node1`` and so on, and for an administrator ``operator``; ``tls`` is the
-    directory of the latter, or ``""``.
+    directory of the latter, or ``""``.  Without ``addresses``, the nodes get free ports.
     """
 
     def __init__(
@@ -75,6 +75,7 @@ class LocalCluster:
         *,
         order_entry: bool = False,
         certificates: Path | None = None,
+        addresses: Sequence[str] = (),
     ) -> None:
         require_engine(engine)
         profile = HASHICORP.name if engine == ClusterEngine.MIXED else profile
@@ -90,7 +91,7 @@ class LocalCluster:
                 order_entry=port,
                 tls="" if certificates is None else str(certificates / f"node{number}"),
             )
-            for number, (address, port) in enumerate(zip(free_addresses(size), ports, strict=True), 1)
+            for number, (address, port) in enumerate(zip(addresses or free_addresses(size), ports, strict=True), 1)
         ]
         self.tls = "" if certificates is None else str(certificates / "operator")
         self._channels = Channels(self.tls)
@@ -111,16 +112,15 @@ class LocalCluster:
         return self.node_at(await self._finder.find(STEP_S))
 
     async def start(self) -> None:
-        """Start all nodes and make them one cluster."""
+        """Start all nodes and make them one cluster.  Nodes that have data go on with it."""
         for node in self.nodes:
             node.start()
-        founder = self.nodes[0]
-        await self.until("the first node leads", lambda: self._leads(founder))
+        await self.until("a node leads", self._has_leader)
         for node in self.nodes[1:]:
             await self._join(node)
 
     async def stop(self) -> None:
-        """Kill all processes before anything else, so that none survives a Ctrl-C.  Their data is not kept."""
+        """Kill all processes before anything else, so that none survives a Ctrl-C."""
         for node in self.nodes:
             node.kill()
         await self._channels.close()
@@ -190,9 +190,8 @@ class LocalCluster:
 
         await self.until(f"{heir.id} leads", leads)
 
-    async def _leads(self, node: NodeProcess) -> bool:
-        status = await self.admin.try_status(node.address)
-        return status is not None and is_leader(status)
+    async def _has_leader(self) -> bool:
+        return any(status is not None and is_leader(status) for status in await self.statuses())
 
     async def replace(self, old: NodeProcess, new: NodeProcess) -> None:
         """Replace ``old`` by ``new``, which has a new id.  It joins as a non-voter first, to keep the quorum safe."""

@@ -16,6 +16,8 @@ from typing import Final
 from matchengine.errors import ClusterError
 from matchengine.replication.contracts.backend import BackendName
 
+#: The command ``matchengine`` of this interpreter.
+PROGRAM: Final = (sys.executable, "-m", "matchengine.cli.main")
 _TAIL_BYTES: Final = 2000
 
 #: Below the ephemeral ports, so that no outgoing connection takes a port before its node does.
@@ -30,6 +32,8 @@ class ChildProcess:
     def __init__(self, name: str, command: Sequence[str], log: Path) -> None:
         self.id = name
         self.log = log
+        #: File descriptors that it inherits.
+        self.inherited: Sequence[int] = ()
         self._command = command
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -66,7 +70,13 @@ class ChildProcess:
                 stderr=log,
                 env=_environment(),
                 start_new_session=True,
+                pass_fds=self.inherited,
             )
+
+    def terminate(self) -> None:
+        """Send SIGTERM, which asks the process to stop."""
+        if self._process is not None:
+            self._process.terminate()
 
     def kill(self) -> None:
         """Send SIGKILL and wait for the end of the process."""
@@ -109,9 +119,8 @@ class NodeProcess(ChildProcess):
         order_entry: str = "",
         tls: str = "",
     ) -> None:
-        command = node_command(
-            node_id, address, directory / node_id, bootstrap=bootstrap, engine=engine, profile=profile
-        )
+        self.data_dir = directory / node_id
+        command = node_command(node_id, address, self.data_dir, bootstrap=bootstrap, engine=engine, profile=profile)
         command += ["--order-entry", order_entry] if order_entry else []
         command += ["--tls", tls] if tls else []
         super().__init__(node_id, command, directory / f"{node_id}.log")
@@ -130,7 +139,7 @@ def node_command(
     profile: str = "",
 ) -> list[str]:
     """The command line of a node that stops with its parent process; without ``profile``, the backend's default."""
-    command = [sys.executable, "-m", "matchengine.cli.main", "node"]
+    command = [*PROGRAM, "node"]
     command += ["--id", node_id, "--address", address, "--data-dir", str(data_dir), "--until-eof", "--engine", engine]
     command += ["--profile", profile] if profile else []
     return [*command, "--bootstrap"] if bootstrap else command

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange.codec import CommandRecord, ReportRecord, pack_batch, unpack_answer
-from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdType, Reason, Side, TimeInForce
+from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, OrderFlag, OrdType, Reason, Side, TimeInForce
 
 #: Fewer commands would not be enough for the makers to follow the price.
 MIN_COMMANDS: Final = 10
@@ -32,6 +32,10 @@ _REPLACE: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
 _BID, _ASK = 1, 2
 #: So many times what it trades at a time is enough for an agent's orders and position.
 _STAKE: Final = 2000
+#: So many orders of the noise trader fill the book at a fresh start.
+_FIRST_ORDERS: Final = 60
+#: The largest order of the noise trader, in units.
+_NOISE_UNITS: Final = 50
 
 
 class MarketSettings(msgspec.Struct, frozen=True):
@@ -57,6 +61,17 @@ class MarketSettings(msgspec.Struct, frozen=True):
         return self.commands / self.rate
 
 
+class OrderGrid(msgspec.Struct, frozen=True):
+    """Prices are multiples of ``step`` ticks.  Orders have from ``unit`` lots up to ``most``."""
+
+    step: int = 1
+    unit: int = 1
+    most: int = MAX_INT64
+
+
+_EVERY_TICK: Final = OrderGrid()
+
+
 class _View(msgspec.Struct):
     """What agents look at, in ticks.  Only the makers know the ``value``; ``trend`` is how far the price has moved."""
 
@@ -69,14 +84,16 @@ class _View(msgspec.Struct):
 class Agent(ABC):
     """One trader with an account of its own.  ``position`` is in lots, ``cash`` in ticks times lots."""
 
-    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int) -> None:
+    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int, grid: OrderGrid) -> None:
         self.name = name
         self.account = settings.account + number
         self.position = 0
         self.cash = 0
         self._instrument = instrument
+        self._grid = grid
+        self._number = number
         #: How much it trades at a time.  Resting orders have to last for what comes in a turn.
-        self._lots = 10 * settings.commands
+        self._lots = 10 * settings.commands * grid.unit
         #: (price, lots) of its open orders by client id.
         self._open: dict[int, tuple[int, int]] = {}
 
@@ -115,8 +132,13 @@ class Agent(ABC):
             account=self.account,
             cl_ord_id=cl_ord_id,
             price=price,
-            quantity=lots,
+            quantity=min(lots, self._grid.most),
         ).pack()
+
+    def _on_grid(self, side: Side, price: float) -> int:
+        """The next possible price, away from the other side."""
+        steps = price / self._grid.step
+        return max(1, math.floor(steps) if side == Side.BUY else math.ceil(steps)) * self._grid.step
 
     def _change(self, kind: CommandType, target: int, flags: int = 0, price: int = 0, lots: int = 0) -> bytes:
         return CommandRecord(
@@ -125,31 +147,25 @@ class Agent(ABC):
 
     def leave(self) -> bytes:
         """The command that cancels all its orders."""
+        self._open.clear()
         return CommandRecord(CommandType.CANCEL_ALL, instrument=self._instrument, account=self.account).pack()
 
 
 class Maker(Agent):
     """Keeps a bid and an ask around the value, and moves both to get rid of its position."""
 
-    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int) -> None:
-        super().__init__(name, settings, instrument, number)
-        self._width = number + 1
-
-    def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:  # noqa: ARG002 - a maker takes no chances
+    def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
         """See :class:`Agent`."""
-        lots = self._lots * self._width
+        width = self._number + 1
+        lots = min(self._lots * width, self._grid.most)
         middle = view.value - view.spread * max(-2.0, min(2.0, self.position / (20 * lots)))
-        distance = view.spread * self._width
-        yield from self._quote(_BID, Side.BUY, math.floor(middle - distance), lots)
-        yield from self._quote(_ASK, Side.SELL, math.ceil(middle + distance), lots)
-
-    def _quote(self, cl_ord_id: int, side: Side, price: int, lots: int) -> Iterator[bytes]:
-        price = max(1, price)
-        known = self._open.get(cl_ord_id)
-        if known is None:
-            yield self._order(cl_ord_id, side, lots, price)
-        elif known != (price, lots):
-            yield self._change(CommandType.REPLACE, cl_ord_id, _REPLACE, price, lots)
+        for cl_ord_id, side, distance in ((_BID, Side.BUY, -width), (_ASK, Side.SELL, width)):
+            price, known = self._on_grid(side, middle + distance * view.spread), self._open.get(cl_ord_id)
+            if known is None:
+                yield self._order(cl_ord_id, side, lots, price)
+            # Also an order that seems right: only the answer tells that a stranger has traded with it.
+            elif known != (price, lots) or chance.random() < 0.2:
+                yield self._change(CommandType.REPLACE, cl_ord_id, _REPLACE, price, lots)
 
 
 class TrendFollower(Agent):
@@ -166,8 +182,8 @@ class TrendFollower(Agent):
 class Noise(Agent):
     """Trades without a reason: orders at prices near the last one, market orders, and cancels of old orders."""
 
-    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int) -> None:
-        super().__init__(name, settings, instrument, number)
+    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int, grid: OrderGrid) -> None:
+        super().__init__(name, settings, instrument, number, grid)
         self._ids = 0
         self._sent: deque[int] = deque()
         self._most_open = 20 * settings.commands
@@ -180,24 +196,33 @@ class Noise(Agent):
                 if oldest in self._open:
                     yield self._change(CommandType.CANCEL, oldest)
                     continue
-            self._ids += 1
-            side = chance.choice((Side.BUY, Side.SELL))
-            if chance.random() < 0.3:
-                yield self._order(self._ids, side, chance.randint(1, 50))
-                continue
-            away = 1 + int(chance.expovariate(1 / (5 * view.spread)))
-            price = max(1, view.last - away if side == Side.BUY else view.last + away)
-            self._sent.append(self._ids)
-            yield self._order(self._ids, side, chance.randint(1, 50), price)
+            yield self.new_order(view, chance, is_limit=chance.random() >= 0.3)
+
+    def new_order(self, view: _View, chance: random.Random, *, is_limit: bool) -> bytes:
+        """An order on either side."""
+        self._ids += 1
+        side, lots = (
+            chance.choice((Side.BUY, Side.SELL)),
+            chance.randint(self._grid.unit, _NOISE_UNITS * self._grid.unit),
+        )
+        if not is_limit:
+            return self._order(self._ids, side, lots)
+        away = 1 + int(chance.expovariate(1 / (5 * view.spread)))
+        self._sent.append(self._ids)
+        return self._order(
+            self._ids, side, lots, self._on_grid(side, view.last + (-away if side == Side.BUY else away))
+        )
 
 
 class Agents:
     """All traders of an instrument, whose price begins at so many ticks.
 
-    Each turn, send :meth:`turn` and pass the answer to :meth:`take`.
+    Each turn, send :meth:`turn` and pass the answer to :meth:`take`.  The first turn is a fresh start: it cancels the
+    orders that their accounts have, and fills the book.  So is one after a lost answer, behind which there may be
+    orders that the agents do not know, and whose ids they would use again.
     """
 
-    def __init__(self, settings: MarketSettings, instrument: int, price: int) -> None:
+    def __init__(self, settings: MarketSettings, instrument: int, price: int, grid: OrderGrid = _EVERY_TICK) -> None:
         self.settings = settings
         self.first = price
         self.trades = 0
@@ -206,13 +231,15 @@ class Agents:
         #: How many orders the exchange has refused, by reason.
         self.rejected = Counter[str]()
         self._chance = random.Random(settings.seed)
-        self._view = _View(price, price, max(1, round(price * _SPREAD)))
+        self._view = _View(price, price, max(grid.step, round(price * _SPREAD)))
         self._average = float(price)
+        self._has_answer = False
+        self._gap = 1.0
         self._acting: list[Agent] = [
-            *(Maker(f"maker {number + 1}", settings, instrument, number) for number in range(_MAKERS)),
-            TrendFollower("trend", settings, instrument, _MAKERS),
+            *(Maker(f"maker {number + 1}", settings, instrument, number, grid) for number in range(_MAKERS)),
+            TrendFollower("trend", settings, instrument, _MAKERS, grid),
         ]
-        self._noise = Noise("noise", settings, instrument, _MAKERS + 1)
+        self._noise = Noise("noise", settings, instrument, _MAKERS + 1, grid)
         self.all = [*self._acting, self._noise]
         #: Those that may lack funds; whoever gives them their stakes takes them out.
         self.short = {agent.account for agent in self.all}
@@ -223,17 +250,30 @@ class Agents:
         """The last price, in ticks."""
         return self._view.last
 
-    def turn(self) -> bytes:
-        """The commands of the next turn, as a packed batch."""
+    def jump(self, factor: float) -> None:
+        """Multiply the price.  The next turn takes their orders away first, so none of them trades in the gap."""
+        self._gap *= factor
+
+    def turn(self, seconds: float = 0) -> bytes:
+        """The commands of the next turn, as a packed batch.  It stands for ``seconds``, by default for ``turn_s``."""
         settings, view, chance = self.settings, self._view, self._chance
-        view.value *= math.exp(chance.gauss(0, settings.volatility * math.sqrt(settings.turn_s / 60)))
+        view.value *= self._gap * math.exp(
+            chance.gauss(0, settings.volatility * math.sqrt((seconds or settings.turn_s) / 60))
+        )
         view.value = min(max(view.value, self.first / _RANGE), self.first * _RANGE)
+        start = [] if self._has_answer and self._gap == 1 else self._fresh_start()
+        self._has_answer, self._gap = False, 1.0
         self._average += (view.last - self._average) / 20
         view.trend = view.last - self._average
         commands = [command for agent in self._acting for command in agent.act(view, chance)]
         noise = self._noise.act(view, chance)
         commands += [next(noise) for _ in range(settings.commands - len(commands))]
-        return pack_batch(b"".join(commands))
+        return pack_batch(b"".join(start + commands))
+
+    def _fresh_start(self) -> list[bytes]:
+        self._average = self._view.last = round(self._view.value)
+        cancels = [agent.leave() for agent in self.all]
+        return cancels + [self._noise.new_order(self._view, self._chance, is_limit=True) for _ in range(_FIRST_ORDERS)]
 
     def leave(self) -> bytes:
         """A batch that cancels the orders of all agents."""
@@ -241,7 +281,7 @@ class Agents:
 
     def take(self, answer: bytes) -> None:
         """Note the reports of a packed answer."""
-        trade_id = 0
+        trade_id, self._has_answer = 0, True
         for report in unpack_answer(answer):
             if report.exec_type == ExecType.REJECTED:
                 self.rejected[Reason(report.reason).name] += 1

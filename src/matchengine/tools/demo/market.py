@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from decimal import Decimal
 from functools import partial
 from typing import Final
@@ -12,7 +13,8 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import NoLeaderError, RefusedError, UnknownOutcomeError
-from matchengine.tools.demo.agents import Agents, MarketSettings
+from matchengine.exchange.types import MAX_INT64
+from matchengine.tools.demo.agents import Agents, MarketSettings, OrderGrid
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -24,6 +26,8 @@ _MAKER_FEE, _TAKER_FEE = 100, 300
 #: With fewer ticks, the makers could not quote at different prices.
 _LEAST_TICKS: Final = 1000
 _MOST_TICKS: Final = 10**12
+#: The notional of the smallest orders, in the quote asset.  A maker quotes a hundred times as much, or more.
+_UNIT_NOTIONAL: Final = 100
 
 
 class AgentResult(msgspec.Struct, frozen=True):
@@ -89,18 +93,14 @@ async def trade(
     on_shortage: Callable[[Agents], Awaitable[None]],
 ) -> None:
     """Let the agents trade, also through the death of the leader, and cancel their orders at the end."""
-    await client.apply(agents.leave())  # those of an earlier run that was killed
-    started, has_answer = time.monotonic(), True
+    started = time.monotonic()
     for turn in range(turns):
         await asyncio.sleep(started + turn * agents.settings.turn_s - time.monotonic())
         try:
             if agents.short:
                 await on_shortage(agents)
-            # Behind a lost answer there may be orders that the agents do not know, whose ids they would use again.
-            agents.take((await client.apply(agents.turn() if has_answer else agents.leave())).packed)
-            has_answer = True
+            agents.take((await client.apply(agents.turn())).packed)
         except (UnknownOutcomeError, NoLeaderError) as error:
-            has_answer = False
             on_progress(f"the traders wait: {error}")
     await client.apply(agents.leave())
 
@@ -108,18 +108,41 @@ async def trade(
 async def fund(client: ExchangeClient, reader: ExchangeReader, instrument: pb.Instrument, agents: Agents) -> None:
     """Fill up the free balances of the agents that are short to their stakes, if the instrument has assets."""
     if instrument.HasField("assets"):
-        deposits = []
         for agent in agents.all:
             if agent.account in agents.short:
-                reader.account = agent.account
-                free = {each.asset: Decimal(each.free) for each in (await reader.balances()).balances}
                 base = agent.stake * Decimal(instrument.lot_size)
                 quote = base * agents.last * Decimal(instrument.tick_size)
-                for asset, stake in ((instrument.assets.base, base), (instrument.assets.quote, quote)):
-                    if (lacking := stake - free.get(asset, 0)) > 0:
-                        deposits.append(fundings.deposit(agent.account, asset, _text(lacking.normalize())))
-        await client.fund(deposits)
+                await fill_up(
+                    client, reader, agent.account, {instrument.assets.base: base, instrument.assets.quote: quote}
+                )
     agents.short.clear()
+
+
+async def fill_up(client: ExchangeClient, reader: ExchangeReader, account: int, stakes: Mapping[str, Decimal]) -> None:
+    """Deposit what the free balances of an account lack of these amounts."""
+    reader.account = account
+    free = {each.asset: Decimal(each.free) for each in (await reader.balances()).balances}
+    lacking = {asset: stake - free.get(asset, 0) for asset, stake in stakes.items()}
+    await client.fund(
+        fundings.deposit(account, asset, _text(amount.normalize())) for asset, amount in lacking.items() if amount > 0
+    )
+
+
+def order_grid(status: pb.InstrumentStatusResponse, price: int) -> OrderGrid:
+    """Prices and quantities that an instrument's rules allow while its price, in ticks, neither halves nor doubles."""
+    rules, tick, lot = status.rules, Decimal(status.instrument.tick_size), Decimal(status.instrument.lot_size)
+    table = [[int(Decimal(text) / tick) for text in each.split(":")] for each in rules.price_steps.split()]
+    steps = [step for start, step in table if price // 2 < start <= 2 * price]
+    steps += [step for start, step in table if start <= price // 2][-1:]
+    steps += [10 ** max(0, len(str(2 * price)) - rules.price_digits)] if rules.price_digits else []
+    notional = price * tick * lot  # of a lot
+    least = (
+        _UNIT_NOTIONAL / notional,
+        Decimal(rules.min_quantity or 0) / lot,
+        2 * Decimal(rules.min_amount or 0) / notional,
+    )
+    most = (Decimal(rules.max_quantity or 0) / lot, Decimal(rules.max_amount or 0) / notional / 2)
+    return OrderGrid(math.lcm(*steps), math.ceil(max(least)), math.ceil(min(filter(None, most), default=MAX_INT64)))
 
 
 async def list_with_assets(client: ExchangeClient) -> int:

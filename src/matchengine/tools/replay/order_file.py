@@ -88,6 +88,16 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
     return {name: column for name, column in columns.items() if name not in ATTRIBUTES or any(column)}
 
 
+def read_one_flow(path: Path, ignore: Collection[str] = ()) -> OrderColumns:
+    """As :func:`read_orders`, for a file that may have only one symbol and one account."""
+    columns = read_orders(path, ignore)
+    for name in DESTINATION:
+        found = [value for value in dict.fromkeys(columns.get(name, ())) if value is not None]
+        if len(found) > 1:
+            raise InputError(f"{path}: the column {name} has {found[0]!r} and {found[1]!r}, but a replay has only one")
+    return columns
+
+
 def _client_id(text: str) -> str:
     if text.isdigit() and text.isascii() and len(text) <= MAX_TEXT_ID:
         return text
@@ -163,11 +173,7 @@ def load_orders(path: Path, ignore: Collection[str] = ()) -> tuple[ReplayWorkloa
 
     The tick and the lot of the instrument are one unit of the last decimal place that the file uses.
     """
-    columns = read_orders(path, ignore)
-    for name in DESTINATION:
-        found = [value for value in dict.fromkeys(columns.get(name, ())) if value is not None]
-        if len(found) > 1:
-            raise InputError(f"{path}: the column {name} has {found[0]!r} and {found[1]!r}, but a replay has only one")
+    columns = read_one_flow(path, ignore)
     distances = (trail for trail in columns.get("trail", ()) if trail and not trail.endswith("%"))
     prices = chain(*(columns.get(name, ()) for name in ("price", "stop_price", "activation_price")), distances)
     price_decimals, ticks = _units(path, "price", prices)

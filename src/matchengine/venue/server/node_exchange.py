@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import MatchEngineError
@@ -90,7 +89,7 @@ async def end_orders(node: RaftNode) -> None:
             changed.clear()
             await changed.wait()
             continue
-        if not (node.machine_is_readable and (batches := _due_batches(engine, time.time_ns()))):
+        if not (node.machine_is_readable and (batches := _due_batches(engine, node.group.clock.read_ns()))):
             continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
             opened = await requests.open("matchengine order endings", draw_session_id)

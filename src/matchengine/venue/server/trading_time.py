@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -72,7 +71,7 @@ class TradingTimeService(TradingTimeServicer):
         except ValueError as error:
             raise InvalidArgumentError(str(error)) from None
         engine = await self._prepare(request, "calendars")
-        packed = days.pack(CalendarAction.SET, request.name, max(time.time_ns(), engine.time))
+        packed = days.pack(CalendarAction.SET, request.name, max(self._node.group.clock.read_ns(), engine.time))
         return await self._change(request, packed, f"there are {MAX_CALENDARS} calendars, or time was just set back")
 
     @unary

@@ -1,0 +1,114 @@
+"""``matchengine up``."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import shlex
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.loop import run
+from matchengine.cli.options import DEFAULT_ADDRESSES, Json
+from matchengine.tools.up.events import VenueEvent
+from matchengine.tools.up.running import RunningVenue, open_venue
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.util.printable import json_line, printable
+
+#: That of a file `venue.toml` in the current directory, so that one from `matchengine init` goes on with this venue.
+_DEFAULT_DIRECTORY: Final = Path("venue-data")
+#: With more keys, as those of a class, only the operators' are printed.
+_MOST_SHOWN: Final = 5
+
+
+def up(file: Path | None = None, /, *, json: Json = False) -> int:
+    """Run the venue that a file declares, with its nodes, gateways and order flow, until Ctrl-C or SIGTERM.
+
+    Example: `matchengine up venue.toml`
+
+    It prints the addresses and keys, and starts again any process that is killed. The next start continues with the
+    same books, balances and keys. `matchengine init` writes a file to begin with; see docs/venue.md.
+
+    Parameters
+    ----------
+    file
+        The venue file. Without it, a crypto market with simulated traders opens, whose data is in `venue-data`.
+    json
+        Print a line of JSON when the venue is open, and one for each later event.
+
+    """
+    venue = read_venue(file or EXAMPLES["crypto"])
+    if file is None:
+        venue = replace(venue, up=replace(venue.up, directory=_DEFAULT_DIRECTORY))
+    run_venue(venue, _ready if json else _welcome, as_json=json)
+    return Exit.OK
+
+
+def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_json: bool = False) -> None:
+    """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
+    require_fresh()
+    try:
+        importlib.import_module("matchengine.gateways.web.server")  # now, and not when the nodes run
+    except ModuleNotFoundError as error:
+        raise missing_package(error, "web") from error
+
+    def tell(event: VenueEvent) -> None:
+        if event.event == "starting":
+            complain(event.text)
+        else:
+            print(json_line(event) if as_json else printable(event.text), flush=True)
+
+    async def serve() -> None:
+        async with open_venue(file, tell) as venue:
+            print(welcome(venue), flush=True)
+            await venue.wait()
+
+    with contextlib.suppress(KeyboardInterrupt):
+        run(serve())
+
+
+def _ready(venue: RunningVenue) -> str:
+    ready = {
+        "event": "ready",
+        "nodes": venue.cluster.addresses,
+        "web": venue.web,
+        "fix": venue.fix,
+        "directory": str(venue.directory),
+        "pids": {child.id: child.pid for child in venue.children},
+        "keys": [
+            {"name": name, "account": None if key.operator else key.account, "key": key.key, "secret": key.secret}
+            for name, key in venue.keys.items()
+        ],
+    }
+    return json_line(ready)
+
+
+def _welcome(venue: RunningVenue) -> str:
+    file, nodes = venue.file, venue.cluster.addresses
+    url = f"{'https' if file.up.https else 'http'}://{venue.web}/"
+    clients = [*file.sessions]
+    rows = {
+        "page, Binance API": url,
+        "ranking": file.up.ranking and f"{url}ranking.csv, and on the page",
+        "FIX": venue.fix and f"{venue.fix}, to MATCHENGINE from {clients[0]}{' and others' * (len(clients) > 1)}",
+        "nodes": ",".join(nodes),
+        "data and logs": str(venue.directory),
+        "all keys": venue.keys and str(venue.key_table),
+    }
+    lines = ["The venue is open until Ctrl-C.", *(f"  {name:18} {text}" for name, text in rows.items() if text)]
+    for name, key in venue.keys.items():
+        if key.operator or len(venue.keys) <= _MOST_SHOWN:
+            lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
+            lines += [f"  secret  {key.secret}"] if key.secret else []
+    lines.append("In another shell, try:")
+    if file.instruments:
+        target = "" if nodes[0] == DEFAULT_ADDRESSES else f" --addresses {nodes[0]}"
+        lines.append(f"  matchengine book {shlex.quote(file.instruments[0].symbol)}{target}")
+    lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
+    return "\n".join(map(printable, lines))

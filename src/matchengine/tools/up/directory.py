@@ -1,0 +1,113 @@
+"""The directory of a venue: one ``up`` at a time uses it, and it keeps the addresses from one start to the next."""
+
+from __future__ import annotations
+
+import asyncio
+import csv
+import fcntl
+import io
+import os
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import IO, Final
+
+import msgspec
+
+from matchengine.cluster.processes import free_addresses
+from matchengine.errors import RefusedError
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.util.bind_errors import reserve
+
+_POLL_S: Final = 0.1
+
+
+class VenueAddresses(msgspec.Struct, frozen=True):
+    """Each is host:port; a gateway that does not run has ""."""
+
+    nodes: list[str]
+    web: str
+    fix: str
+
+
+@asynccontextmanager
+async def locked(directory: Path, on_event: OnEvent) -> AsyncIterator[int]:
+    """Have the directory alone; RefusedError if another ``up`` has it.  Children inherit the descriptor of the result.
+
+    The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
+    """
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # noqa: ASYNC240 - nothing else runs yet
+    with (directory / "up.lock").open("a") as own, (directory / "children.lock").open("a") as children:
+        if not _lock(own):
+            raise RefusedError(
+                f"{directory}: another `matchengine up` runs there; stop it, or change it with `matchengine apply`"
+            )
+        if not _lock(children):
+            on_event(VenueEvent("starting", "waiting for the processes of the last start to end ..."))
+        while not _lock(children):  # noqa: ASYNC110 - a thread that waits for the lock could not be cancelled
+            await asyncio.sleep(_POLL_S)
+        yield children.fileno()
+
+
+def _lock(file: IO[str]) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def settle_addresses(file: VenueFile) -> VenueAddresses:
+    """The addresses of this start, where port 0 is the port of the last one, or a free one.
+
+    ValueError if the cluster was founded with other nodes, and RefusedError if an address cannot be bound.
+    """
+    settings = file.up
+    path = settings.directory / "addresses.json"
+    before = VenueAddresses([], "", "")
+    if (settings.directory / "node1").exists() and path.exists():
+        before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)
+    nodes = [f"127.0.0.1:{settings.port + number}" for number in range(settings.nodes)]
+    if not settings.port:
+        nodes = before.nodes or free_addresses(settings.nodes)
+    if before.nodes and (nodes != before.nodes or len(nodes) != settings.nodes):
+        raise ValueError(
+            f"venue: nodes = {settings.nodes} and port = {settings.port} do not fit the cluster in "
+            f"{settings.directory}, which has {', '.join(before.nodes)}; change them back, or remove that directory"
+        )
+    fix = _with_port(settings.fix, before.fix) if file.sessions else ""
+    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web), fix)
+    fields = {f"venue.port (node{number})": address for number, address in enumerate(nodes, 1)}
+    fields |= {"venue.web": chosen.web, "venue.fix": chosen.fix}
+    try:
+        # Also so that the file is never applied to another cluster that has these ports.
+        reserve({field: address for field, address in fields.items() if address}).close()
+    except OSError as error:
+        raise RefusedError(str(error)) from None
+    write_private(path, msgspec.json.encode(chosen).decode())
+    return chosen
+
+
+def _with_port(address: str, before: str) -> str:
+    host, _, port = address.rpartition(":")
+    return f"{host}:{(before or free_addresses(1)[0]).rpartition(':')[2]}" if port == "0" else address
+
+
+def key_table(keys: Mapping[str, ApiKey]) -> str:
+    """CSV with a row for each key.  An operator's has no account, and one with a public key no secret."""
+    text = io.StringIO()
+    rows = ((name, "" if each.operator else each.account, each.key, each.secret) for name, each in keys.items())
+    csv.writer(text, lineterminator="\n").writerows([("name", "account", "key", "secret"), *rows])
+    return text.getvalue()
+
+
+def write_private(path: Path, text: str) -> None:
+    """Replace a file at once by one that only its owner may read."""
+    new = path.with_suffix(".new")
+    with open(new, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)

@@ -1,0 +1,23 @@
+"""What a running venue tells its user."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal, TypeAlias
+
+import msgspec
+
+
+class VenueEvent(msgspec.Struct, frozen=True, omit_defaults=True):
+    """``starting`` tells how far the start is, and ``flow`` what has become of an order flow.
+
+    ``restarted`` has the name of a ``process`` and its new ``pid``.
+    """
+
+    event: Literal["starting", "restarted", "flow"]
+    text: str
+    process: str = ""
+    pid: int = 0
+
+
+OnEvent: TypeAlias = Callable[[VenueEvent], None]

@@ -1,0 +1,82 @@
+"""Founds a cluster days ago, and lets its simulated traders trade until now, so that it opens with candles.
+
+The past consists of ordinary entries.  The founder runs in this process, as the only member and with a clock that this
+file moves.  Its directory gets its name only when the past is whole, so a start that is interrupted leaves nothing.
+"""
+
+from __future__ import annotations
+
+import secrets
+import shutil
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+from matchengine.cluster.processes import NodeProcess
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.clock_watch import ClockWatch
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.server import serve
+from matchengine.replication.sessions import SessionMachine
+from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.up.flows import SimulatedTraders
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.retention import Retention
+from matchengine.venue.server import exchange_services
+
+_SECOND_NS: Final = 10**9
+#: A turn in each of the last minutes, as many as a chart shows; before them, one in five minutes.
+_MINUTE_S, _FINE_S, _COARSE_S = 60, 300 * 60, 300
+_PROGRESS_S: Final = 2.0
+
+
+class _PastClock(ClockWatch):
+    """Shows ``now_ns``.  There is no other voter to compare it with."""
+
+    now_ns = 0
+
+    def read_ns(self) -> int:
+        """See :class:`ClockWatch`."""
+        return self.now_ns
+
+    def stamp_ns(self) -> int:
+        """See :class:`ClockWatch`."""
+        return self.now_ns
+
+    async def keep_comparing(self) -> None:
+        """See :class:`ClockWatch`."""
+
+
+async def found_in_the_past(
+    founder: NodeProcess, flows: Sequence[SimulatedTraders], declare: Callable[[], Awaitable[None]], on_event: OnEvent
+) -> None:
+    """Make the data directory of ``founder``.  ``declare`` lists the instruments, and each flow trades for its past."""
+    unfinished = founder.data_dir.with_suffix(".unfinished")
+    shutil.rmtree(unfinished, ignore_errors=True)
+    config = NodeConfig(founder.id, founder.address, unfinished, bootstrap=True, engine=founder.engine)
+    machine = SessionMachine(RecordedExchange(secrets.randbits(63), retention=Retention()))
+    node = RaftNode(config, machine, [serve(exchange_services)])
+    clock = node.group.clock = _PastClock(node.group)
+    end_ns, longest_s = time.time_ns(), max(flow.past_s for flow in flows)
+    clock.now_ns = end_ns - longest_s * _SECOND_NS
+    await node.start()
+    try:
+        async with ExchangeClient(founder.address, name="past") as client, ExchangeReader(founder.address) as reader:
+            await declare()
+            for flow in flows:
+                await flow.look(reader)
+            ages_s = [*range(0, min(_FINE_S, longest_s), _MINUTE_S), *range(_FINE_S, longest_s, _COARSE_S)]
+            before_s, told = longest_s, 0.0
+            for done, age_s in enumerate(reversed(ages_s)):
+                if time.monotonic() > told + _PROGRESS_S:
+                    on_event(VenueEvent("starting", f"trading the past: {done / len(ages_s):.0%}"))
+                    told = time.monotonic()
+                clock.now_ns = end_ns - age_s * _SECOND_NS
+                for flow in flows:
+                    if age_s < flow.past_s:
+                        await flow.turn(client, reader, before_s - age_s)
+                before_s = age_s
+    finally:
+        await node.stop()
+    unfinished.rename(founder.data_dir)

@@ -1,0 +1,65 @@
+"""The recordings that ``matchengine replay`` reads, as rows with decimal strings and with times."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from itertools import accumulate
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from matchengine.errors import InputError
+from matchengine.exchange.codec import unpack_batch
+from matchengine.exchange.decimals import format_units
+from matchengine.exchange.types import CommandType, Side, TimeInForce
+from matchengine.tools.replay.flash import load_flash
+from matchengine.tools.replay.lobster import load_lobster
+from matchengine.tools.replay.lobster_files import find_files, read_messages
+from matchengine.tools.replay.order_file import read_one_flow
+from matchengine.tools.replay.workload import ReplayWorkload
+
+#: The pace of a recording without times.
+_COMMANDS_PER_S: Final = 100
+
+
+class Recording(NamedTuple):
+    """When each command is due, and a function that gives the one at a position as a row of a table of orders."""
+
+    times_s: Sequence[float]
+    row: Callable[[int], Mapping[str, Any]]
+
+
+def read_recorded_flow(path: Path, form: str) -> Recording:
+    """Read a recording in one of the formats of ``replay``; raises InputError."""
+    if form == "csv":
+        columns = read_one_flow(path)
+        return _evenly(path, len(columns["action"]), lambda at: {name: cells[at] for name, cells in columns.items()})
+    if form == "flash":
+        workload = load_flash(path).workload
+        return _evenly(path, workload.messages, partial(_row, workload))
+    day = load_lobster(path)
+    recording = _evenly(path, day.workload.messages, partial(_row, day.workload))
+    if files := find_files(path):  # only LOBSTER's own files have times
+        messages, _ = read_messages(files.messages)
+        times_s = {each.line: float(each.time) - float(messages[0].time) for each in messages}
+        # A command that the translation has added is due with the one before it.
+        return Recording([*accumulate((times_s.get(line, 0.0) for line in day.sequences), max)], recording.row)
+    return recording
+
+
+def _evenly(path: Path, commands: int, row: Callable[[int], Mapping[str, Any]]) -> Recording:
+    if not commands:
+        raise InputError(f"{path}: the recording is empty")
+    return Recording([at / _COMMANDS_PER_S for at in range(commands)], row)
+
+
+def _row(workload: ReplayWorkload, at: int) -> dict[str, Any]:
+    (command,) = unpack_batch(workload.batch(at, at + 1))
+    return {
+        "action": CommandType(command.type).name.lower(),
+        "cl_ord_id": command.cl_ord_id or command.orig_cl_ord_id,
+        "side": "buy" if command.side == Side.BUY else "sell",
+        "price": format_units(command.price, workload.price_decimals) if command.price else None,
+        "quantity": format_units(command.quantity, workload.quantity_decimals),
+        "time_in_force": "ioc" if command.time_in_force == TimeInForce.IOC else "gtc",
+    }

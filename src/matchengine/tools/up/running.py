@@ -1,0 +1,194 @@
+"""A running venue: starts its processes, applies its file, lets its orders flow, and stops it all.
+
+Rules of this file.  Every step of the start can be repeated, so the start after an interrupted one needs no repair.
+Every child stops when its standard input ends, so none outlives this process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Iterator, Sequence
+from signal import SIGINT
+from typing import Final
+from urllib.parse import quote
+
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import PROGRAM, ChildProcess
+from matchengine.errors import ClusterError
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.up.directory import VenueAddresses, key_table, locked, settle_addresses, write_private
+from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.up.flows import OrderFlow, RecordedOrders, SimulatedTraders
+from matchengine.tools.up.past import found_in_the_past
+from matchengine.tools.up.recording import read_recorded_flow
+from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
+from matchengine.tools.venue_file.plan import apply, keys_of, plan
+
+#: A child that was killed stays down for up to this time.
+_WATCH_S: Final = 1.0
+#: For a child to stop by itself.
+_STOP_S: Final = 10.0
+_POLL_S: Final = 0.02
+#: How a shell reports Ctrl-C.  A command has this exit code if it is stopped while it starts.
+_INTERRUPTED: Final = 128 + SIGINT
+
+
+@contextlib.asynccontextmanager
+async def open_venue(
+    file: VenueFile, on_event: OnEvent = lambda _: None, engine: ClusterEngine = ClusterEngine.MATCHENGINE
+) -> AsyncIterator[RunningVenue]:
+    """Run a venue while the block runs; signals are left to the caller.
+
+    RefusedError if its directory is in use, and ClusterError if a process cannot start.
+    """
+    async with locked(file.up.directory, on_event) as lock:
+        venue = RunningVenue(file, settle_addresses(file), on_event, engine)
+        try:
+            await venue.start(lock)
+            yield venue
+        finally:
+            await venue.stop()
+
+
+class RunningVenue:
+    """What :func:`open_venue` gives.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
+
+    def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent, engine: ClusterEngine) -> None:
+        self.file = file
+        self.directory = file.up.directory
+        self.web, self.fix = addresses.web, addresses.fix
+        #: Those of the file, by the names of their accounts and operators.
+        self.keys: dict[str, ApiKey] = {}
+        self.key_table = self.directory / "keys.csv"
+        self._on_event = on_event
+        self._flows = {flow.symbol: flow for flow in self._new_flows()}
+        self.cluster = LocalCluster(len(addresses.nodes), self.directory, engine, addresses=addresses.nodes)
+        self._gateways = dict(self._new_gateways())
+        self.children: list[ChildProcess] = [*self.cluster.nodes, *self._gateways.values()]
+        self._tasks: list[asyncio.Task[None]] = []
+
+    def jump(self, symbol: str, factor: float) -> bool:
+        """Let a simulated price jump to ``factor`` times itself at the next turn; False if it is not simulated."""
+        flow = self._flows.get(symbol)
+        if isinstance(flow, SimulatedTraders):
+            flow.jump(factor)
+        return isinstance(flow, SimulatedTraders)
+
+    async def wait(self) -> None:
+        """Wait until the venue fails, and raise the cause: ClusterError for a child that has ended with an error."""
+        failed, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
+        failed.pop().result()
+
+    # --- start -----------------------------------------------------------------------------
+
+    def _new_flows(self) -> Iterator[OrderFlow]:
+        for each in self.file.instruments:
+            if isinstance(each.flow, SimulatedFlow):
+                yield SimulatedTraders(each.symbol, each.flow, self._on_event)
+            elif isinstance(each.flow, RecordedFlow):
+                recording = read_recorded_flow(each.flow.path, each.flow.format)
+                bookmark = self.directory / f"{quote(each.symbol, safe='')}.played"
+                yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
+
+    def _new_gateways(self) -> Iterator[tuple[str, ChildProcess]]:
+        """With their addresses."""
+        up = self.file.up
+        web = {"keys": up.keys, "https": up.https, "ranking": up.ranking, "ranking-asset": up.ranking_asset}
+        for name, address, own in (("web", self.web, web), ("fix", self.fix, {"config": self.file.path})):
+            if address:
+                options = {"listen": address, "addresses": ",".join(self.cluster.addresses), **own}
+                command = [*PROGRAM, name, *(f"--{option}={value}" for option, value in options.items() if value)]
+                command += ["--until-eof", "--insecure"] if up.insecure else ["--until-eof"]
+                yield address, ChildProcess(name, command, self.directory / f"{name}.log")
+
+    async def start(self, lock: int) -> None:
+        """Return when everything answers, and the books are filled.  The children inherit ``lock``."""
+        for child in self.children:
+            child.inherited = (lock,)
+        founder = self.cluster.nodes[0]
+        with_past = [flow for flow in self._flows.values() if isinstance(flow, SimulatedTraders) and flow.past_s]
+        if with_past and not founder.data_dir.exists():
+            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event)
+        self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
+        await self.cluster.start()
+        addresses = self.cluster.addresses
+        await self._apply(addresses)
+        self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
+        write_private(self.key_table, key_table(self.keys))
+        for gateway in self._gateways.values():
+            gateway.start()
+        self._tasks = [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
+        for node in self.cluster.nodes:
+            await self.cluster.caught_up(node)
+        await self.cluster.until("the gateways listen, and orders flow", self._is_open)
+        self._tasks.append(asyncio.create_task(self._watch()))
+
+    async def _apply(self, addresses: Sequence[str]) -> None:
+        planned = await plan(self.file, ",".join(addresses), self.file.up.keys)
+        for note in planned.notes:
+            self._on_event(VenueEvent("starting", note))
+        await apply(planned)
+
+    async def _is_open(self) -> bool:
+        for gateway in self._gateways.values():
+            if not gateway.running:
+                raise _failure(gateway)
+        for task in self._tasks:
+            if task.done():
+                task.result()
+        has_flow = all(flow.has_begun.is_set() for flow in self._flows.values())
+        return has_flow and all([await _listens(address) for address in self._gateways])
+
+    # --- watching and stopping -------------------------------------------------------------
+
+    async def _watch(self) -> None:
+        while True:
+            await asyncio.sleep(_WATCH_S)
+            for child in self.children:
+                if (code := child.exit_code) is None:
+                    continue
+                # A signal has ended it, at once or after a proper stop.  An error of its own would come again.
+                if code > 0 and code != _INTERRUPTED:
+                    raise _failure(child)
+                child.kill()
+                child.start()
+                text = f"{child.id} was killed, and runs again as process {child.pid}"
+                self._on_event(VenueEvent("restarted", text, child.id, child.pid))
+
+    async def stop(self) -> None:
+        """The gateways stop before the nodes, so that they can log their clients out."""
+        try:
+            for task in self._tasks:
+                task.cancel()
+            await asyncio.gather(*self._tasks, return_exceptions=True)
+            await _ask_to_stop([*self._gateways.values()])
+            await _ask_to_stop(self.cluster.nodes)
+        finally:
+            for gateway in self._gateways.values():
+                gateway.kill()
+            await self.cluster.stop()
+
+
+def _failure(child: ChildProcess) -> ClusterError:
+    cause = child.last_words().rpartition("\n")[2].removeprefix("matchengine: ")
+    return ClusterError(f"{child.id} has ended with exit code {child.exit_code}: {cause} (its log is {child.log})")
+
+
+async def _listens(address: str) -> bool:
+    host, _, port = address.rpartition(":")
+    try:
+        _, writer = await asyncio.open_connection(host.strip("[]"), int(port))
+    except OSError:
+        return False
+    writer.close()
+    return True
+
+
+async def _ask_to_stop(children: Sequence[ChildProcess]) -> None:
+    for child in children:
+        child.terminate()
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_STOP_S):
+            while any(child.running for child in children):  # noqa: ASYNC110 - they are no processes of asyncio
+                await asyncio.sleep(_POLL_S)
