@@ -1,6 +1,6 @@
 """The commands and programs that README and docs show run, and print what the pages say.
 
-A page that starts nodes has a cluster of its own.  All others use that of the README.
+A page that starts nodes has a cluster of its own.  All others use that of docs/by-hand.md.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from fix_client import FixClient
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
-README = ROOT / "README.md"
+BY_HAND = ROOT / "docs/by-hand.md"
 #: So that those who follow a market see something.
 MARKET = "matchengine market ACME --price 200 --rate 10 --seconds 3600 &>market.txt &\n"
 #: Their programs are run by tests/docs.
@@ -43,26 +43,26 @@ WITH_NODES = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", [page for page in WITH_NODES if page != README], ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", [page for page in WITH_NODES if page != BY_HAND], ids=lambda page: page.stem)
 def test_pages_that_start_nodes(run_blocks, page):
     run_blocks(RUN[page])
 
 
 @pytest.mark.long
-def test_pages_that_use_the_cluster_of_the_readme(run_blocks):
-    start_first_node = RUN[README][0].text.splitlines()[0]
-    readme = run_blocks(RUN[README], last=f"read -r\n{start_first_node}\n{MARKET}")
-    assert re.findall(r"(\d+) @ 100.05, trade", readme.printed(-1))[-2:] == ["10", "5"]
-    buy_through_the_fix_gateway(readme.fix_address)
-    print(file=readme.shell.stdin, flush=True)
-    let_the_first_node_lead(readme)
+def test_pages_that_use_the_cluster_by_hand(run_blocks):
+    start_first_node = RUN[BY_HAND][0].text.splitlines()[0]
+    by_hand = run_blocks(RUN[BY_HAND], last=f"read -r\n{start_first_node}\n{MARKET}")
+    assert re.findall(r"(\d+) @ 100.05, trade", by_hand.printed(-1))[-2:] == ["10", "5"]
+    buy_through_the_fix_gateway(by_hand.fix_address)
+    print(file=by_hand.shell.stdin, flush=True)
+    let_the_first_node_lead(by_hand)
     for page, blocks in RUN.items():
         if blocks and page not in WITH_NODES:
-            run_blocks(blocks, readme.addresses)
+            run_blocks(blocks, by_hand.addresses)
 
 
 def buy_through_the_fix_gateway(address):
-    """The README has killed the first node, so its gateway must know the others."""
+    """The page has killed the first node, so its gateway must know the others."""
 
     def log_on():
         with suppress(ConnectionRefusedError):
@@ -78,10 +78,10 @@ def buy_through_the_fix_gateway(address):
         alice.disconnect()
 
 
-def let_the_first_node_lead(readme):
+def let_the_first_node_lead(by_hand):
     """Other pages expect that.  The transfer fails while the node has not caught up, or if it was elected meanwhile."""
-    nodes = ",".join(readme.addresses[f"127.0.0.1:{port}"] for port in (50051, 50052, 50053))
-    first = readme.addresses[FIRST]
+    nodes = ",".join(by_hand.addresses[f"127.0.0.1:{port}"] for port in (50051, 50052, 50053))
+    first = by_hand.addresses[FIRST]
 
     def leads():
         run_here("raftadmin", "--leader", nodes, "leadership_transfer_to_server", "nodeA", first)

@@ -9,7 +9,8 @@ from itertools import pairwise
 import pytest
 
 from matchengine.errors import UnknownOutcomeError
-from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, KIND_ORDERS, VERSION
+from matchengine.exchange.codec import pack_batch, unpack_answer
+from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.tools.demo import market
@@ -18,6 +19,9 @@ from matchengine.v1 import exchange_pb2 as pb
 
 SETTINGS = MarketSettings(seed=1, volatility=0.002, rate=100, account=1001)
 PRICE = 10_000
+SWEEP = pack_batch(
+    COMMAND.pack(CommandType.NEW, Side.BUY, OrdType.MARKET | TimeInForce.IOC << 4, 0, 1, 7, 0, 1, 0, 0, 10**9)
+)
 
 
 def exchange():
@@ -70,6 +74,7 @@ def test_orders_are_bounded_and_come_at_the_rate():
     settings = MarketSettings(seed=1, volatility=0.002, rate=5_000, account=1)
     assert settings.commands / settings.turn_s == 5_000
     engine, agents = exchange(), Agents(settings, 1, PRICE)
+    agents.take(engine.execute(agents.turn(), 0))
     for _ in range(100):
         batch = agents.turn()
         assert BATCH_HEADER.unpack_from(batch)[3] == settings.commands
@@ -79,20 +84,43 @@ def test_orders_are_bounded_and_come_at_the_rate():
 
 
 def test_the_makers_quote_again_when_a_stranger_has_taken_everything():
-    sweep = COMMAND.pack(CommandType.NEW, Side.BUY, OrdType.MARKET | TimeInForce.IOC << 4, 0, 1, 7, 0, 1, 0, 0, 10**9)
-    _, agents = prices(SETTINGS, 300, BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 1) + sweep)
+    _, agents = prices(SETTINGS, 300, SWEEP)
     assert agents.trades > 100
     assert abs(agents.last / PRICE - 1) < 0.1
+
+
+def test_the_makers_notice_a_stranger_although_their_prices_stay():
+    still = MarketSettings(seed=1, volatility=0, rate=100, account=1001)
+    engine, agents = exchange(), Agents(still, 1, PRICE)
+    agents.take(engine.execute(agents.turn(), 0))
+    engine.execute(SWEEP, 0)
+    for _ in range(40):
+        agents.take(engine.execute(agents.turn(), 0))
+    assert sum(level[1] for level in engine.depth(1, 100)[1] if level[0] < PRICE + 10) > 400
+
+
+def test_a_jump_leaves_no_trade_in_the_gap():
+    engine, agents = exchange(), Agents(SETTINGS, 1, PRICE)
+    for turn in range(20):
+        batch = agents.turn()
+        if turn == 10:
+            agents.jump(0.8)  # while an answer is on its way
+        answer = engine.execute(batch, 0)
+        traded = [each.last_px for each in unpack_answer(answer) if each.last_qty]
+        agents.take(answer)
+        assert traded == pytest.approx([PRICE * (0.8 if turn > 10 else 1)] * len(traded), rel=0.01)
+    assert agents.last == pytest.approx(0.8 * PRICE, rel=0.01)
 
 
 def test_refused_orders_are_counted():
     agents = Agents(SETTINGS, 2, PRICE)
     agents.take(exchange().execute(agents.turn(), 0))
-    assert agents.rejected == {"UNKNOWN_INSTRUMENT": 10}
+    assert agents.rejected.keys() == {"UNKNOWN_INSTRUMENT"}
+    assert agents.rejected.total() > SETTINGS.commands
 
 
 class ForgetfulClient:
-    """Executes everything, and loses the second answer, which is that to the first turn."""
+    """Executes everything, and loses the second answer."""
 
     def __init__(self, engine):
         self.engine = engine

@@ -1,0 +1,139 @@
+"""``matchengine up`` as the README shows it, and through what can happen to its processes."""
+
+import csv
+import json
+import os
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import contextmanager
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from running_gateway import ENVIRONMENT, require_package
+from tests.docs.page_blocks import ROOT, run_by
+from tests.integration.conftest import until
+
+from command_line import run_here
+from fix_client import FixClient
+from matchengine.cluster.processes import PROGRAM
+from matchengine.sync import ExchangeReader
+from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+
+MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
+
+
+def example_on_free_ports(directory):
+    text = EXAMPLES["crypto"].read_text().replace("[venue]\n", "[venue]\nport = 0\n")
+    (directory / "venue.toml").write_text(text.replace(":8080", ":0").replace(":9878", ":0").replace('"2d"', '"1h"'))
+
+
+@contextmanager
+def started(directory):
+    """The process, and its first line."""
+    command, pipes = [*PROGRAM, "up", "venue.toml", "--json"], {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, cwd=directory, env=ENVIRONMENT, text=True, **pipes) as process:
+        try:
+            yield process, json.loads(process.stdout.readline() or pytest.fail(process.stderr.read()))
+        finally:
+            process.terminate()
+
+
+def has_ended(pid):
+    try:
+        return ") Z " in Path(f"/proc/{pid}/stat").read_text()
+    except OSError:
+        return True
+
+
+def bitcoins_of_alice(ready):
+    with ExchangeReader(ready["nodes"], account=1) as reader:
+        return next(Decimal(each.free) for each in reader.balances().balances if each.asset == "BTC")
+
+
+@pytest.mark.integration
+@pytest.mark.long
+def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
+    require_package("ccxt")
+    example_on_free_ports(tmp_path)
+    with started(tmp_path) as (up, first):
+        bot = BOT.changed({"127.0.0.1:8080": first["web"]}).text
+        assert subprocess.check_output([sys.executable, "-c", bot], cwd=tmp_path).startswith(b"bought 0.01 BTC at ")
+        FixClient(first["fix"], "BOB").log_on((141, "Y")).disconnect()
+        second = run_here("up", tmp_path / "venue.toml")
+        assert (second.code, "another `matchengine up` runs there" in second.err) == (1, True)
+
+        os.kill(first["pids"]["node1"], signal.SIGKILL)
+        restarted = next(event for event in map(json.loads, up.stdout) if event["event"] == "restarted")
+        assert restarted["process"] == "node1"
+        assert bitcoins_of_alice(first) == Decimal("1.00999")
+        up.kill()
+
+    with started(tmp_path) as (up, again):
+        for pid in (*first["pids"].values(), restarted["pid"]):
+            until(lambda pid=pid: has_ended(pid), "the children of the killed process end")
+        assert again | {"pids": None} == first | {"pids": None}
+        assert bitcoins_of_alice(again) == Decimal("1.00999")
+        table = tmp_path / "venue-data" / "keys.csv"
+        assert table.stat().st_mode & 0o077 == 0
+        rows = [(row["name"], row["account"], row["secret"]) for row in csv.DictReader(table.read_text().splitlines())]
+        assert rows == [(key["name"], str(key["account"] or ""), key["secret"]) for key in again["keys"]]
+
+        # While the gateway is down, another program takes its port.
+        up.send_signal(signal.SIGSTOP)
+        try:
+            os.kill(again["pids"]["web"], signal.SIGKILL)
+            taken = until(lambda: listening_at(again["web"]), "the port is free")
+        finally:
+            up.send_signal(signal.SIGCONT)
+        with taken:
+            _, errors = up.communicate()
+        assert up.returncode == 3
+        assert f"web has ended with exit code 1: --listen: cannot bind {again['web']}: the port is in use" in errors
+        assert all(map(has_ended, again["pids"].values()))
+
+
+def listening_at(address):
+    try:
+        return socket.create_server(("127.0.0.1", int(address.rpartition(":")[2])))
+    except OSError:
+        return None
+
+
+def test_a_port_that_is_taken_is_named_before_anything_starts(tmp_path):
+    with listening_at(":0") as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        (tmp_path / "venue.toml").write_text(f'venue = {{ port = 0, web = "{address}" }}')
+        done = run_here("up", tmp_path / "venue.toml")
+    assert done.code == 1
+    assert f"venue.web: cannot bind {address}: the port is in use" in done.err
+    assert {path.suffix for path in (tmp_path / "venue-data").iterdir()} == {".lock"}
+
+
+@pytest.mark.parametrize("settings", ["nodes = 3, port = 0", "nodes = 1, port = 2"])
+def test_the_nodes_of_a_founded_cluster_cannot_be_changed(tmp_path, settings):
+    (tmp_path / "venue-data" / "node1").mkdir(parents=True)
+    (tmp_path / "venue-data" / "addresses.json").write_text('{"nodes": ["127.0.0.1:1"], "web": "", "fix": ""}')
+    (tmp_path / "venue.toml").write_text(f'venue = {{ {settings}, web = "127.0.0.1:0" }}')
+    done = run_here("up", tmp_path / "venue.toml")
+    assert done.code == 2
+    assert "which has 127.0.0.1:1; change them back, or remove that directory" in done.err
+
+
+def test_the_commands_of_the_readme_start_the_example_and_a_class(tmp_path, monkeypatch):
+    def last_command(line):
+        dry = [*shlex.split(line), "--dry-run", "--no-print-directory"]
+        return subprocess.check_output(dry, cwd=ROOT, text=True).splitlines()[-1].split()
+
+    assert last_command(MAKE_UP.text) == [".venv/bin/matchengine", "up"]
+    init, make = CLASS.text.splitlines()
+    monkeypatch.chdir(tmp_path)
+    assert run_here(*init.split()[1:]).code == 0
+    *command, file = last_command(make)
+    venue = read_venue(file)
+    assert command == [".venv/bin/matchengine", "up"]
+    assert (venue.up.ranking, venue.up.directory.name) == ("1-30", "class-data")
+    assert sum(bool(account.funds) for account in venue.accounts) == 30
