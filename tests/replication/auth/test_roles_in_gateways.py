@@ -30,6 +30,7 @@ from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.operations import OPERATIONS
+from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.server import listen, serving
 from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
@@ -88,6 +89,7 @@ WITHOUT_KEYS = {
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}"),
     *(f"/sapi/v1/{path}" for path in ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")),
 }
+FOR_THE_PAGE = ("/markets", "/ranking", "/ranking.csv", "/whoami", "/positions")
 BY_NAME = {operation.name or operation.path: operation for operation in OPERATIONS}
 NOT_PERMITTED = -2015
 
@@ -102,10 +104,12 @@ class WebClient:
 
     async def by_rest(self, name, key, values):
         operation = BY_NAME[name]
-        path = urljoin("/api/v3/", operation.path)
+        return await self.by_path(operation.method, urljoin("/api/v3/", operation.path), key, **values)
+
+    async def by_path(self, method, path, key, **values):
         if key is None:
             return await asyncio.to_thread(self._http.request, Request(f"{self._http.base}{path}?{urlencode(values)}"))
-        return await asyncio.to_thread(self._http.signed, operation.method, path, key, **values)
+        return await asyncio.to_thread(self._http.signed, method, path, key, **values)
 
     async def by_socket(self, name, key, values):
         if name.startswith("/"):
@@ -126,12 +130,12 @@ def code_of(answer):
 
 
 @asynccontextmanager
-async def web_client(market, directory, certificate="ada"):
+async def web_client(market, directory, certificate="ada", ranking=()):
     (address,) = free_addresses(1)
     limits = DEFAULT_LIMITS._replace(max_client_weight=0)
     settings = Settings([market.address], KeyFile(directory / "keys"), market.certificates / certificate, limits=limits)
     async with (
-        serving(settings, listen(address)) as gateway,
+        serving(settings._replace(ranking=ranking), listen(address)) as gateway,
         connect(f"ws://{address}/ws-api/v3", proxy=None) as socket,
     ):
         yield WebClient(gateway, address, socket)
@@ -142,7 +146,8 @@ def test_every_route_of_the_web_gateway_has_a_row():
         name: name in SIGNED for name in SIGNED | PUBLIC
     }
     paths = {route.path for route in make_application(None).routes}
-    assert paths == {*WITHOUT_KEYS, "/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
+    of_binance = {"/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
+    assert paths == {*WITHOUT_KEYS, *of_binance, *FOR_THE_PAGE, *(each.path for each in OPERATOR_OPERATIONS)}
 
 
 @pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])
@@ -195,6 +200,30 @@ def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, mo
                 assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
 
     asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
+
+
+def test_operators_need_a_gateway_with_the_certificate_of_an_administrator(certificates, tmp_path):
+    halt = {"symbol": "ACME", "phase": "halted"}
+
+    async def main():
+        async with secret_market(certificates, tmp_path) as market:
+            teacher = issue_key(tmp_path / "keys", operator="teacher")
+            async with web_client(market, tmp_path, "tom", ranking=[TOMS]) as web:
+                for method, path, values in ("POST", "phase", halt), ("GET", "accounts", {}), ("GET", "actions", {}):
+                    refused = await web.by_path(method, f"/operator/{path}", teacher, **values)
+                    assert refused["detail"].startswith("this gateway's certificate is not an administrator's")
+                ranking = await web.by_path("GET", "/ranking", None)
+                assert ranking["leftOut"] == ["names: they need an administrator's certificate"]
+            async with web_client(market, tmp_path) as web:
+                await web.by_path("POST", "/operator/phase", teacher, **halt)
+                told = (await web.by_path("GET", "/operator/actions", teacher))["actions"]
+                assert (told[-1]["who"], told[-1]["what"]) == ("admin ada/operator teacher", "halt ACME")
+
+                assert "has no ranking" in (await web.by_path("GET", "/ranking", None))["detail"]
+                assert await web.by_path("GET", "/positions", web.key("tom")) == []
+                assert code_of(await web.by_path("GET", "/positions", web.key("eve"))) == NOT_PERMITTED
+
+    asyncio.run(main())
 
 
 # --- the FIX gateway -----------------------------------------------------------------------

@@ -48,6 +48,8 @@ _PHASES: Final = {phase_name(phase): phase for phase in pb.Phase.values() if pha
 async def _session(gateway: WebGateway, call: Call, purpose: str = "") -> AsyncIterator[ExchangeClient]:
     assert call.key is not None
     call.parameters.require_all_read()
+    # Only administrators may read this.  The refusal of a command would not tell that the certificate is at fault.
+    await gateway.reader_of(call).grants(call.key.operator)
     settings, name = gateway.settings, call.key.owner + purpose
     async with ExchangeClient(
         settings.addresses, tls=settings.tls, name=name, timeout_s=TIMEOUT_S, cluster=gateway.reader.cluster

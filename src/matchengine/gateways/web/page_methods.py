@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from starlette.responses import Response
 
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import unsupported
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.markets import market_of
@@ -24,7 +24,7 @@ def phase_name(phase: int) -> str:
 async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """All markets with their phases, of which Binance knows fewer."""
     listed = list((await gateway.markets()).values())
-    await gateway.limiter.charge(call.client, len(listed))
+    gateway.limiter.charge(call.client, len(listed))
     rows = [
         {
             "symbol": market.symbol,
@@ -55,7 +55,7 @@ async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The account's positions in listed markets, with their profits at the last prices."""
     reader, rows = gateway.reader_of(call), []
     held = [each for each in traded(await reader.account_status()) if not each.delisted]
-    await gateway.limiter.charge(call.client, len(held))
+    gateway.limiter.charge(call.client, len(held))
     for position in held:
         status = await reader.instrument_status(position.symbol)
         try:
@@ -79,8 +79,7 @@ async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def ranking(gateway: WebGateway, _call: Call) -> Ranking:
     """The accounts of ``--ranking`` by their profits."""
     if not gateway.settings.ranking:
-        detail = "this gateway has no ranking; `matchengine web --ranking 1-30` shows one"
-        raise ApiError(-1020, "This operation is not supported.", 404, detail=detail)
+        raise unsupported("this gateway has no ranking; `matchengine web --ranking 1-30` shows one", 404)
     return await gateway.contest.shared_ranking()
 
 

@@ -156,42 +156,65 @@ class Contest:
         if markets and all(market.quote != asset for market in markets):
             quotes = ", ".join(sorted({market.quote for market in markets}))
             raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {quotes}")
-        left_out = {
-            symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
-            for symbol, status in statuses.items()
-            if not (status.rules.positions or status.instrument.delisted)
-        }
-        rates = _rates(asset, markets, statuses)
-        quote_of = {market.symbol: market.quote for market in markets}
-
-        async def profits_of(account: int) -> dict[str, Decimal]:
-            reader, found = self._reader.for_account(account), dict[str, Decimal]()
-            # One that is unknown has been listed during this ranking.
-            for position in (each for each in traded(await reader.account_status()) if each.symbol in statuses):
-                symbol, quote = position.symbol, quote_of[position.symbol]
-                try:
-                    if quote not in rates:
-                        raise UnknownProfitError(f"no market has a last price of {quote} against {asset}")
-                    profit = await self._profits.of(reader, position, statuses[symbol])
-                    found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, rates[quote]))
-                except UnknownProfitError as error:
-                    left_out.setdefault(symbol, str(error))
-            return found
-
-        profits: list[dict[str, Decimal]] = []
+        marking = _Marking(self._profits, asset, markets, statuses)
+        profits: list[Mapping[str, Decimal]] = []
         for start in range(0, len(self._accounts), _AT_ONCE):
-            profits += await asyncio.gather(*map(profits_of, self._accounts[start : start + _AT_ONCE]))
-        sums = (total(ZERO, *(value for symbol, value in each.items() if symbol not in left_out)) for each in profits)
-        decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
-        rounded = dict(zip(self._accounts, (f"{each:z.{decimals}f}" for each in sums), strict=True))
-        reasons = [f"{symbol}: {why}" for symbol, why in sorted(left_out.items())]
+            readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
+            profits += await asyncio.gather(*map(marking.profits_of, readers))
+        reasons = [f"{symbol}: {why}" for symbol, why in sorted(marking.left_out.items())]
         traders: Sequence[pb.TraderGrants] = ()
         try:
             traders = (await self._reader.grants()).traders
         except ForbiddenError:
             reasons.append("names: they need an administrator's certificate")
-        time_ns = max((status.exchange_time for status in statuses.values()), default=0)
-        return Ranking(asset, milliseconds(time_ns), _ranked(rounded, traders), reasons)
+        rows = _ranked(dict(zip(self._accounts, map(marking.sum_of, profits), strict=True)), traders)
+        return Ranking(asset, milliseconds(time.time_ns()), rows, reasons)
+
+
+class _Marking:
+    """Profits in ``asset`` at the prices of one moment.  ``left_out`` has the markets that do not count, and why."""
+
+    def __init__(
+        self,
+        profits: Profits,
+        asset: str,
+        markets: Sequence[Market],
+        statuses: Mapping[str, pb.InstrumentStatusResponse],
+    ) -> None:
+        self._profits = profits
+        self._asset = asset
+        self._statuses = statuses
+        self._quotes = {market.symbol: market.quote for market in markets}
+        self._rates = _rates(asset, markets, statuses)
+        self._decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
+        self.left_out = {
+            symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
+            for symbol, status in statuses.items()
+            if not (status.rules.positions or status.instrument.delisted)
+        }
+
+    async def profits_of(self, reader: ExchangeReader) -> Mapping[str, Decimal]:
+        """Those of the reader's account, by symbol."""
+        found: dict[str, Decimal] = {}
+        for position in traded(await reader.account_status()):
+            # Otherwise it has been listed meanwhile.
+            if (symbol := position.symbol) in self._statuses:
+                try:
+                    profit = await self._profits.of(reader, position, self._statuses[symbol])
+                    found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, self._rate(symbol)))
+                except UnknownProfitError as error:
+                    self.left_out.setdefault(symbol, str(error))
+        return found
+
+    def _rate(self, symbol: str) -> Decimal:
+        if (quote := self._quotes[symbol]) not in self._rates:
+            raise UnknownProfitError(f"no market has a last price of {quote} against {self._asset}")
+        return self._rates[quote]
+
+    def sum_of(self, profits: Mapping[str, Decimal]) -> str:
+        """The rounded sum, once the profits of all accounts are known."""
+        counted = (profit for symbol, profit in profits.items() if symbol not in self.left_out)
+        return f"{total(ZERO, *counted):z.{self._decimals}f}"
 
 
 def _rates(

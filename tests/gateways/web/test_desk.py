@@ -1,0 +1,287 @@
+"""Operators, their actions in the journal, positions and the ranking, by the routes and on the command line."""
+
+import asyncio
+import json
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from running_gateway import RunningGateway
+from test_web_history import _without_pauses  # noqa: F401 - a fixture
+
+from command_line import run_here
+from matchengine import BUY, SELL
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.keys import KeyFile, issue_key, read_keys
+from matchengine.gateways.web.limits import WebLimits
+from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
+from matchengine.gateways.web.server import listen, serving
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.sessions import SessionMachine
+from matchengine.service import exchange_services, serve
+from matchengine.sync import ExchangeClient
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client import actions
+from matchengine.venue.exchange_machine import RecordedExchange
+
+pytestmark = pytest.mark.integration
+
+ACME = {"symbol": "ACME", "base": "ACME", "quote": "USD", "tick": "0.01", "lot": "1"}
+FEES = {"makerFee": 1000, "takerFee": 2000, "feeAccount": 99}
+
+
+class Desk(RunningGateway):
+    """The operator teacher at a gateway that ranks the accounts 1 to 5, and a client of the node for all else."""
+
+    def __init__(self, directory, node):
+        super().__init__(directory, [node])
+        self.node, self.teacher, self.client = node, issue_key(directory / "keys", operator="teacher"), None
+
+    def do(self, path, **values):
+        return self.signed("POST", f"/operator/{path}", self.teacher, **values)
+
+    def read(self, path, **values):
+        return self.signed("GET", f"/operator/{path}", self.teacher, **values)
+
+    def command(self, *words):
+        return run_here(*words, "--addresses", self.node)
+
+    def list_acme(self):
+        self.do("asset", asset="USD", decimals=2)
+        self.do("asset", asset="ACME", decimals=0)
+        assert self.do("instrument", **ACME, **FEES) == {"text": "listed ACME, which trades ACME for USD"}
+
+    def order(self, account, symbol, side, quantity, price):
+        order = {"symbol": symbol, "side": side, "quantity": quantity, "price": price, "cl_ord_id": 1}
+        order |= {"ord_type": pb.ORD_TYPE_LIMIT, "time_in_force": pb.TIME_IN_FORCE_GTC}
+        return self.client.send([pb.Command(account=account, new_order=order)])[-1]
+
+    def trade(self, symbol, quantity, price, *, seller, buyer):
+        """The seller is the maker."""
+        self.order(seller, symbol, SELL, quantity, price)
+        assert self.order(buyer, symbol, BUY, quantity, price).last_qty
+
+
+@contextmanager
+def node_and_gateway(desk):
+    """On a thread, because commands need the main one."""
+    started, stopped = threading.Event(), threading.Event()
+
+    async def run():
+        config = NodeConfig("a", desk.node, desk.directory / "a", bootstrap=True)
+        node = RaftNode(config, SessionMachine(RecordedExchange()), [serve(exchange_services)])
+        limits = WebLimits(max_client_weight=0)
+        settings = Settings([desk.node], KeyFile(desk.directory / "keys"), limits=limits, ranking=range(1, 6))
+        await node.start()
+        try:
+            async with serving(settings, listen(desk.address)):
+                started.set()
+                await asyncio.to_thread(stopped.wait)
+        finally:
+            await node.stop()
+
+    with ThreadPoolExecutor() as threads, ExitStack() as stack:
+        running = threads.submit(asyncio.run, run())
+        running.add_done_callback(lambda _: started.set())
+        stack.callback(running.result)
+        stack.callback(stopped.set)
+        started.wait()
+        yield
+
+
+@pytest.fixture
+def desk(tmp_path):
+    desk = Desk(tmp_path, *free_addresses(1))
+    with node_and_gateway(desk), ExchangeClient(desk.node, name="script") as desk.client:
+        yield desk
+
+
+def profits(ranking):
+    return {row["account"]: row["profit"] for row in ranking["rows"]}
+
+
+def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
+    desk.list_acme()
+    assert desk.do("instrument", **ACME, **FEES)["text"].startswith("done before")
+    funds = {"account": 1, "asset": "USD", "amount": "5000", "number": desk.read("accounts")["nextDeposit"]}
+    assert desk.do("deposit", **funds) == {"text": "deposited 5000 USD in account 1"}
+    assert desk.do("deposit", **funds)["text"].startswith("done before")
+    assert "NUMBER_REUSED" in desk.do("deposit", **funds | {"amount": "7"})["msg"]
+    desk.client.deposit(2, "ACME", "10")
+
+    asked = {"account": 1, "name": "alice", "requestId": "r" * 16}
+    made, again = desk.do("key", **asked), desk.do("key", **asked)
+    assert again == made | {"text": f"done before: {made['text']}"}
+    alice = ApiKey(made["apiKey"], made["secret"], 1, "alice")
+    assert read_keys(desk.directory / "keys") == [desk.teacher, alice]
+    assert desk.signed("GET", "/whoami", alice) == {"role": "trader", "account": 1, "name": "alice"}
+    assert desk.signed("GET", "/whoami", desk.teacher) == {"role": "operator", "name": "teacher"}
+    assert {desk.signed(each.method, each.path, alice)["code"] for each in OPERATOR_OPERATIONS} == {-2015}
+
+    desk.do("phase", symbol="ACME", phase="halted")
+    assert [each["phase"] for each in desk.get("/markets")["markets"]] == ["halted"]
+    desk.do("phase", symbol="ACME", phase="continuous")
+    desk.trade("ACME", "10", "100", seller=2, buyer=1)
+    desk.do("bust", tradeId=1)
+    assert "trade 1 is busted already" in desk.do("bust", tradeId=1)["msg"]
+    (trade,) = desk.read("trades", symbol="ACME")
+    assert trade.items() >= {"id": 1, "price": "100.00", "qty": "10", "buyer": 1, "seller": 2, "busted": True}.items()
+
+    desk.do("block", account=1, blocked="true")
+    assert desk.order(1, "ACME", BUY, "1", "1").reason == "ACCOUNT_BLOCKED"
+    first = desk.read("accounts", limit=1)
+    balances = [{"asset": "USD", "free": "5000.00", "locked": "0.00"}]
+    assert first["accounts"] == [{"account": 1, "name": "alice", "blocked": True, "keys": 1, "balances": balances}]
+    rest = desk.read("accounts", fromAccount=first["nextAccount"])
+    assert ([each["account"] for each in rest["accounts"]], rest["nextAccount"], rest["nextDeposit"]) == ([2], None, 2)
+    desk.do("block", account=1, blocked="false")
+
+    told = desk.read("actions")["actions"]
+    assert [each["what"] for each in told if each["who"] == "script"] == ["deposit 10 ACME in account 2"]
+    assert [each["what"] for each in told if each["who"] == "operator teacher"] == [
+        "add asset USD with 2 decimals",
+        "add asset ACME with 0 decimals",
+        "list instrument ACME with tick 0.01 and lot 1",
+        "set rules of ACME: positions 1, maker fee 1000, taker fee 2000",
+        "let ACME trade ACME for USD, with fees to account 99",
+        "deposit 5000.00 USD in account 1",
+        "deposit 5000.00 USD in account 1 (no effect)",
+        "deposit 7.00 USD in account 1 (no effect)",
+        f"make key {alice.key[:8]}, and grant account 1 to trader alice",
+        "halt ACME",
+        "begin the phase continuous in ACME",
+        "bust trade 1 of 10 ACME at 100.00",
+        "bust trade 1 of 10 ACME at 100.00 (no effect)",
+        "block account 1",
+        "unblock account 1",
+    ]
+    printed = [*map(json.loads, desk.command("actions", "--from", "1h ago", "--json").out.splitlines())]
+    assert [each | {"time": each["time"] // 10**6} for each in printed] == told
+
+
+def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
+    desk.list_acme()
+    other = ACME | {"symbol": "OTHER"}
+    for path, values, words in (
+        ("instrument", ACME | {"tick": "0.05"} | FEES, "ACME is listed already, with other terms"),
+        ("instrument", ACME, "ACME is listed already, with other terms"),
+        ("instrument", other | {"quote": "EUR"}, "quote 'EUR' is not an asset"),
+        ("instrument", other | {"lot": "0.5"}, "the lot 0.5 has to be a whole number of the smallest unit of ACME"),
+        ("deposit", {"account": 1, "asset": "USD", "amount": "0.001", "number": 1}, "more than the 2 decimals of USD"),
+        ("deposit", {"account": 1, "asset": "USD", "amount": "1", "number": 1, "to": 2}, "'to' is unknown"),
+        ("phase", {"symbol": "ACME", "phase": "paused"}, "phase 'paused' is not one of continuous, pre-open"),
+        ("key", {"account": 1, "requestId": "r" * 16}, "account 1 has no name yet"),
+        ("key", {"account": 1, "requestId": "r" * 16, "name": "<b>"}, "name: '<b>' cannot stand"),
+        ("bust", {"tradeId": 7}, "there has been no trade 7"),
+    ):
+        refused = desk.do(path, **values)
+        assert words in refused.get("detail", refused["msg"])
+    assert [each["symbol"] for each in desk.get("/markets")["markets"]] == ["ACME"]
+    assert desk.read("accounts").items() >= {"accounts": [], "nextDeposit": 1}.items()
+
+
+def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
+    monkeypatch.setattr(actions, "_STEP_ENTRIES", 2)
+    monkeypatch.setattr(actions, "_ENOUGH_BYTES", 1)
+    desk.client.add_asset("USD", 2)
+    for account in range(1, 6):
+        desk.client.deposit(account, "USD", "1")
+    pages = [desk.read("actions")]
+    while pages[0]["more"]:
+        pages.insert(0, desk.read("actions", before=pages[0]["after"] + 1))
+    assert max(len(page["actions"]) for page in pages) == 2
+    deposits = [f"deposit 1.00 USD in account {account}" for account in range(1, 6)]
+    assert [each["what"] for page in pages for each in page["actions"]][1:] == deposits
+
+    desk.client.add_instrument("X", "0.5", "1")
+    desk.client.set_rules("X", low_price="2.5", refresh_seed=424242)
+    assert [each["what"] for each in desk.read("actions", after=pages[-1]["until"])["actions"]] == [
+        "list instrument X with tick 0.5 and lot 1",
+        "set rules of X: low price 2.5, refresh seed",
+    ]
+    printed = [*map(json.loads, desk.command("actions", "--json").out.splitlines())]
+    since, until = (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=printed[n]["time"] // 1000) for n in (3, 5))
+    lines = desk.command("actions", "--from", since.isoformat(), "--to", until.isoformat()).out.splitlines()
+    assert [line.partition("script  ")[2] for line in lines[1:]] == deposits[2:4]
+
+
+def test_profit_is_that_of_trades_after_fees_whatever_else_has_moved(desk):
+    desk.list_acme()
+    for account, asset, amount in (1, "USD", "10000"), (2, "USD", "10000"), (3, "ACME", "100"):
+        desk.client.deposit(account, asset, amount)
+    for name, first, last in ("alice", 1, 1), ("MAR26", 2, 2), ("007", 3, 3), ("class", 1, 4):
+        desk.client.grant(name, [(first, last)])
+    desk.trade("ACME", "10", "100", seller=3, buyer=1)
+    desk.trade("ACME", "5", "102", seller=3, buyer=2)
+    desk.trade("ACME", "4", "105", seller=1, buyer=2)
+    desk.client.bust(2)
+    desk.client.transfer(1, 2, "USD", "500")
+    desk.client.transfer(3, 4, "ACME", "7")
+    desk.client.deposit(5, "USD", "1000000")
+
+    # 1: -1000 - 2.00 + 420 - 0.42 + 6 * 105.   2: -420 - 0.84 + 4 * 105.   3: 1000 - 1.00 - 10 * 105.
+    table = """\
+rank,account,name,profit,asset
+1,1,alice,47.58,USD
+2,4,class,0.00,USD
+2,5,,0.00,USD
+4,2,'MAR26,-0.84,USD
+5,3,'007,-51.00,USD
+"""
+    with urllib.request.urlopen(f"{desk.base}/ranking.csv") as response:
+        assert (response.headers.get_content_type(), response.read().decode()) == ("text/csv", table)
+    assert desk.command("ranking", "1-3,4,5", "--csv").out == table
+    assert desk.command("ranking", "1-5", "--json").last["rows"] == desk.get("/ranking")["rows"]
+    head, best = desk.command("ranking", "1").out.splitlines()
+    assert (head, best) == ("rank  account  name   profit in USD", "   1        1  alice          47.58")
+    position = {"quantity": "6", "avgBuyPrice": "100.0000", "avgSellPrice": "105.0000", "fees": "2.42"}
+    assert desk.signed("GET", "/positions", desk.key(1)) == [
+        {"symbol": "ACME", **position, "lastPrice": "105.00", "profit": "47.58", "asset": "USD"}
+    ]
+
+
+def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asset_too(desk):
+    client = desk.client
+    for asset, decimals in ("USD", 2), ("BTC", 8), ("ETH", 8):
+        client.add_asset(asset, decimals)
+        for account in 1, 2, 3, 4, 5:
+            client.deposit(account, asset, "100000")
+    for base, quote, tick, lot, fee in ("BTC", "USD", "1", "0.01", 0), ("ETH", "BTC", "0.001", "0.1", 10_000):
+        client.add_instrument(base + quote, tick, lot)
+        client.set_assets(base + quote, base, quote, fee_account=3, fee_mode="received")
+        client.set_rules(base + quote, positions=True, taker_fee=fee)
+    client.add_instrument("PLAIN", "1", "1")
+    desk.trade("ETHBTC", "10", "0.05", seller=2, buyer=1)
+    desk.trade("ETHBTC", "1", "0.06", seller=2, buyer=3)
+    unpriced = desk.command("ranking", "1-5", "--json")
+    assert set(profits(unpriced.last).values()) == {"0.00"}
+    assert "ETHBTC: no market has a last price of BTC against USD" in unpriced.err
+    assert "PLAIN: it books no positions" in unpriced.err
+
+    desk.trade("BTCUSD", "1", "25000", seller=5, buyer=4)
+    desk.trade("BTCUSD", "1", "20000", seller=5, buyer=4)
+    # In BTC, 1: -0.5 + 9.9 * 0.06.   2: 0.56 - 11 * 0.06.   3: -0.06 + 0.99 * 0.06, without the fees that it collects.
+    in_dollars = {5: "5000.00", 1: "1880.00", 3: "-12.00", 2: "-2000.00", 4: "-5000.00"}
+    assert [*profits(desk.get("/ranking")).items()] == [*in_dollars.items()]
+    in_coins = profits(desk.command("ranking", "1,4", "--asset", "BTC", "--json").last)
+    assert in_coins == {1: "0.09400000", 4: "-0.25000000"}
+    assert "no market is priced in 'EUR'; choose one of BTC, USD" in desk.command("ranking", "1", "--asset", "EUR").err
+
+    # The gateway adds the movements that have come since it has last read them.
+    key = desk.key(1)
+    assert [float(each["profit"]) for each in desk.signed("GET", "/positions", key)] == [0.094]
+    desk.trade("ETHBTC", "1", "0.06", seller=2, buyer=1)
+    client.bust(1)
+    assert [float(each["profit"]) for each in desk.signed("GET", "/positions", key)] == [-0.0006]
+
+
+@pytest.mark.parametrize("accounts", ["", "x", "3-1", "1,", "1-1001", "1-600,701-1300"])
+def test_the_accounts_of_a_ranking_are_few_numbers(accounts):
+    refused = run_here("ranking", accounts)
+    assert (refused.code, "is not 1 to 1000 accounts" in refused.err) == (2, True)

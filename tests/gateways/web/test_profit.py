@@ -1,0 +1,83 @@
+"""A ranking for many viewers, and positions that cannot be marked."""
+
+import asyncio
+
+import pytest
+
+from matchengine.errors import GapError, NoLeaderError
+from matchengine.gateways.web import profit
+from matchengine.gateways.web.profit import Contest
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.reader import ExchangeReader
+
+BOUGHT = {"quantity": "2", "bought": "2", "sold": "0", "cash": "-20"}
+
+
+class Nodes:
+    """Each account has bought 2 at 10 in each of these markets."""
+
+    account, cluster, pages = 1, ClusterIdentity(), staticmethod(ExchangeReader.pages)
+
+    def __init__(self, **markets):
+        self.markets, self.readings, self.failure = markets, 0, None
+
+    def for_account(self, _account):
+        return self
+
+    async def instruments(self):
+        self.readings += 1
+        await asyncio.sleep(0)
+        if self.failure:
+            raise self.failure
+        return pb.InstrumentsResponse(instruments=[{"symbol": symbol} for symbol in self.markets])
+
+    async def instrument_status(self, symbol):
+        terms = self.markets[symbol]
+        assets = {"base": symbol, "quote": "USD", "fee_mode": terms.get("fee_mode")}
+        listing = {"symbol": symbol, "tick_size": "1", "lot_size": "1", "assets": assets}
+        listing["delisted"] = terms.get("is_delisted")
+        return pb.InstrumentStatusResponse(instrument=listing, rules={"positions": True}, last_price=terms.get("last"))
+
+    async def account_status(self):
+        old = {symbol: terms.get("was_delisted") for symbol, terms in self.markets.items()}
+        return pb.AccountResponse(positions=[{"symbol": each, "delisted": old[each], **BOUGHT} for each in old])
+
+    async def past_movements(self, **_query):
+        raise GapError("no longer kept")
+
+    async def grants(self):
+        return pb.GrantsResponse()
+
+
+def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
+    nodes = Nodes(
+        A={"last": "11"},
+        B={"last": "15", "is_delisted": True, "was_delisted": True},
+        C={},
+        D={"last": "99", "was_delisted": True},
+        E={"last": "99", "fee_mode": pb.FEE_MODE_RECEIVED},
+    )
+    ranking = asyncio.run(Contest(nodes, [1], "", "USD").ranking())
+    assert [row.profit for row in ranking.rows] == ["12"]
+    assert ranking.left_out == [
+        "C: it has no last price",
+        "D: it was delisted and listed again",
+        "E: its fees in E are no longer in the journal",
+    ]
+
+
+@pytest.mark.parametrize("failure", [None, NoLeaderError("none")])
+@pytest.mark.parametrize(("shared_s", "readings"), [(3600, 1), (0, 20)])
+def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(monkeypatch, failure, shared_s, readings):
+    monkeypatch.setattr(profit, "_SHARED_S", shared_s)
+    monkeypatch.setattr(profit, "_SHARED_TIMES", 0)
+    nodes = Nodes(A={"last": "11"})
+    nodes.failure = failure
+
+    async def view():
+        contest = Contest(nodes, [1], "", "USD")
+        return await asyncio.gather(*(contest.shared_ranking() for _ in range(20)), return_exceptions=True)
+
+    assert [each if failure else each.rows[0].profit for each in asyncio.run(view())] == 20 * [failure or "2"]
+    assert nodes.readings == readings
