@@ -165,6 +165,7 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert [each | {"time": each["time"] // 10**6} for each in printed] == told
 
 
+@pytest.mark.long
 def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     desk.list_acme()
     other = ACME | {"symbol": "OTHER"}
@@ -186,6 +187,7 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     assert desk.read("accounts").items() >= {"accounts": [], "nextDeposit": 1}.items()
 
 
+@pytest.mark.long
 def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     monkeypatch.setattr(actions, "_STEP_ENTRIES", 2)
     monkeypatch.setattr(actions, "_ENOUGH_BYTES", 1)
@@ -246,6 +248,7 @@ rank,account,name,profit,asset
     ]
 
 
+@pytest.mark.long
 def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asset_too(desk):
     client = desk.client
     for asset, decimals in ("USD", 2), ("BTC", 8), ("ETH", 8):

@@ -38,9 +38,9 @@ class Call(NamedTuple):
         """The trader for whom the key was made, or ``""``."""
         return "" if self.key is None else self.key.trader
 
-    def require_role(self, *, is_operator: bool = False) -> None:
-        """Raise ApiError if the call is signed with a key of the other role."""
-        if self.key is not None and bool(self.key.operator) != is_operator:
+    def require_role(self, *, is_operator: bool | None = False) -> None:
+        """Raise ApiError if the call is signed with a key of the other role; None admits both."""
+        if self.key is not None and is_operator not in (None, bool(self.key.operator)):
             needed = "an operator" if is_operator else "an account"
             raise ApiError(
                 *NOT_PERMITTED, detail=f"this is a key of {self.key.owner}; the method needs one of {needed}"
