@@ -28,6 +28,7 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 
 _FEES: Final = ("maker_fee", "taker_fee")
+_NO_ASSETS: Final = {"base": "", "quote": "", "fee_mode": "quote", "max_fee": 0}
 _SECOND_NS: Final = 10**9
 
 _Call: TypeAlias = Callable[[ExchangeClient], Awaitable[object]]
@@ -76,7 +77,7 @@ async def apply(planned: Plan) -> None:
             try:
                 await change.make(client)
             except (RefusedError, FundingError) as error:
-                rest = f"{made} of {len(planned.changes)} changes were made; the next run does the rest"
+                rest = f"{made} of {len(planned.changes)} changes were made; the next run begins with this one"
                 raise RefusedError(f"{change.subject}: {change.text}: {error}\n{rest}") from error
 
 
@@ -178,7 +179,8 @@ class _Planner:
 
     async def _assets(self, entry: InstrumentEntry, status: pb.InstrumentStatusResponse, rules: dict[str, Any]) -> None:
         symbol, present = entry.symbol, assets_of(status.instrument)
-        subject, wanted = f"instrument {symbol}", {"fee_mode": "quote", "max_fee": 0} | present | entry.assets
+        subject = f"instrument {symbol}"
+        wanted: dict[str, Any] = _NO_ASSETS | present | entry.assets
         if present and (present["base"], present["quote"]) != (wanted["base"], wanted["quote"]):
             self._plan.obstacles.append(
                 f"{subject}: trades {present['base']} for {present['quote']}, and its assets never change; "
