@@ -104,6 +104,13 @@ def test_an_equal_order_is_no_mistake_if(day, reason):
     assert day.mistakes() == []
 
 
+@pytest.mark.parametrize(("client_id", "mistakes"), [("a", ["sent-twice"]), ("b", [])])
+def test_an_equal_order_just_behind_a_cut_may_have_been_under_way(day, client_id, mistakes):
+    day.place(10, is_lost=True, newClientOrderId="a").lost_s = 10.1
+    day.place(10.2, newClientOrderId=client_id)
+    assert day.mistakes() == mistakes
+
+
 def test_an_answer_that_is_lost_as_well_tells_nothing(day):
     day.place(10, is_lost=True)
     day.ask(11.5, "GET /api/v3/order", 1, is_lost=True)

@@ -110,7 +110,7 @@ async def drop(bot, interference, address):
 
 
 def test_faults_meet_both_ways_to_the_gateway(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(interference_module, "_LOSS_S", 0)
+    monkeypatch.setattr(interference_module, "UNDER_WAY_S", 0)
 
     async def use():
         async with behind_proxy(tmp_path) as (bot, interference, address):

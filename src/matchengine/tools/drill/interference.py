@@ -7,21 +7,14 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from http import HTTPStatus
 from typing import Final, Protocol
 
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError, too_many
 from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
-from matchengine.tools.drill.traffic import BotRequest, BotTraffic, news_of, order_ids_in
+from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic, news_of, order_ids_in
 
-#: An answer is lost this late, so that an equal order which the bot has sent at the same time is not taken for a retry.
-_LOSS_S: Final = 1.0
 #: A limit ends this early, so that a timer which is a little fast does not break it.
 _EARLY_S: Final = 0.1
-_UNKNOWN: Final = {
-    "code": -1007,
-    "msg": "Timeout waiting for response from backend server. Send status unknown; execution status unknown.",
-}
-_TOO_MANY: Final = {"code": -1003, "msg": "Too much request weight used; please wait before the next request."}
 
 
 class BotConnection(Protocol):
@@ -43,7 +36,7 @@ class BotCall(Protocol):
     async def deliver(self) -> None:
         """Send that answer to the bot."""
 
-    async def refuse(self, status: int, error: Mapping[str, object], retry_after_s: int = 0) -> None:
+    async def refuse(self, error: ApiError, retry_after_s: int = 0) -> None:
         """Send an error in its place."""
 
 
@@ -134,7 +127,8 @@ class Interference:
             await _pass_on(request, call, connection)
         elif not connection.closed_s:
             request.retry_after_s = math.ceil(left_s)
-            await call.refuse(HTTPStatus.TOO_MANY_REQUESTS, _TOO_MANY, request.retry_after_s)
+            error = too_many(-1003, "Too much request weight used.", request.retry_after_s * 1000)
+            await call.refuse(error, request.retry_after_s)
 
     async def _lose(self, request: BotRequest, call: BotCall, connection: BotConnection, *, has_error: bool) -> None:
         await _forward(request, call, connection)
@@ -143,10 +137,10 @@ class Interference:
                 self._victim = None  # the next order takes its place
             await _deliver(request, call, connection)
             return
-        await asyncio.sleep(_LOSS_S)
+        await asyncio.sleep(UNDER_WAY_S)  # so that a retry can be told from an equal order that was under way
         request.lost_s = connection.closed_s or time.time()
         if has_error:
-            await call.refuse(HTTPStatus.SERVICE_UNAVAILABLE, _UNKNOWN)
+            await call.refuse(ApiError(*TIMEOUT))
         else:
             connection.cut()
 

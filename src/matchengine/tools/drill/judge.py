@@ -23,11 +23,9 @@ from matchengine.tools.drill.report import (
     time_of_day,
 )
 from matchengine.tools.drill.schedule import DrillFaultKind
-from matchengine.tools.drill.traffic import AccountNews, BotRequest, BotTraffic
+from matchengine.tools.drill.traffic import UNDER_WAY_S, AccountNews, BotRequest, BotTraffic
 from matchengine.v1 import exchange_pb2 as pb
 
-#: A request that arrives so soon after the first status 429 may have been under way.
-_UNDER_WAY_S: Final = 1.0
 _OPEN: Final = frozenset("01")
 
 
@@ -129,10 +127,11 @@ def _repetition(first: _Placement, later: Sequence[_Placement], news: Sequence[A
             return None
         if second.request.arrived_s < first.request.lost_s or other.symbol != order.symbol:
             continue
+        is_later = second.request.arrived_s >= first.request.arrived_s + UNDER_WAY_S
         if other.side != order.side:
             if second.has_traded:
                 return None  # the bot has taken the first order for done, and begins a new round
-        elif second.request.terms == first.request.terms or _share_id(first, second):
+        elif _share_id(first, second) or (is_later and second.request.terms == first.request.terms):
             # An order that had ended without a fill is not doubled.
             was_open = any(each.ord_status in _OPEN or each.exchange_time > other.entry_time for each in first.orders)
             return second if first.has_traded or was_open else None
@@ -160,7 +159,7 @@ def _order_text(order: pb.Report) -> str:
 def _limits_ignored(record: DrillRecord) -> Iterator[BotMistake]:
     """The proxy refuses requests only until the time that it has named first."""
     refused = [request for request in record.traffic.requests if request.retry_after_s]
-    if early := [request for request in refused if request.arrived_s > refused[0].arrived_s + _UNDER_WAY_S]:
+    if early := [request for request in refused if request.arrived_s > refused[0].arrived_s + UNDER_WAY_S]:
         first = refused[0]
         yield BotMistake(
             MistakeKind.LIMIT_IGNORED,

@@ -23,6 +23,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
 
+from matchengine.gateways.web.api_errors import ApiError
 from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.traffic import request_of
 
@@ -165,8 +166,9 @@ class _RestCall:
     async def deliver(self) -> None:
         await self._answer(self._request.scope, self._request.receive, self._send)
 
-    async def refuse(self, status: int, error: Mapping[str, object], retry_after_s: int = 0) -> None:
-        self._answer = JSONResponse(error, status, {"Retry-After": str(retry_after_s)} if retry_after_s else None)
+    async def refuse(self, error: ApiError, retry_after_s: int = 0) -> None:
+        headers = {"Retry-After": str(retry_after_s)} if retry_after_s else None
+        self._answer = JSONResponse(error.body(), error.status, headers)
         await self.deliver()
 
 
@@ -273,9 +275,6 @@ class _SocketCall:
     async def deliver(self) -> None:
         await self._relay.tell(msgspec.json.encode({**self._answer, "id": self._request.get("id")}).decode())
 
-    async def refuse(self, status: int, error: Mapping[str, object], retry_after_s: int = 0) -> None:
-        if retry_after_s:
-            now_ms = time.time_ns() // 1_000_000
-            error = {**error, "data": {"serverTime": now_ms, "retryAfter": now_ms + retry_after_s * 1000}}
-        self._answer = {"status": status, "error": error}
+    async def refuse(self, error: ApiError, retry_after_s: int = 0) -> None:  # noqa: ARG002 - the error has that time
+        self._answer = {"status": error.status, "error": error.body()}
         await self.deliver()

@@ -7,6 +7,8 @@ from typing import Final
 
 import msgspec
 
+#: A request that arrives so soon after something has happened may have been under way by then.
+UNDER_WAY_S: Final = 1.0
 #: Parameters that a bot may change when it means the same request.
 _INCIDENTAL: Final = frozenset(
     ("apiKey", "signature", "timestamp", "recvWindow", "newOrderRespType", "returnRateLimits")

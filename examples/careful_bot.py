@@ -1,0 +1,72 @@
+"""A bot that passes `matchengine drill -- python examples/careful_bot.py`.
+
+Every second it buys a little at market, and bids for more below.  After Ctrl-C it leaves nothing behind.
+"""
+
+import contextlib
+import os
+import signal
+import threading
+import time
+import uuid
+
+import ccxt
+
+SYMBOL, BASE, QUANTITY = "BTC/USDT", "BTC", 0.0005
+
+exchange = ccxt.binance({"apiKey": os.environ["MATCHENGINE_API_KEY"], "secret": os.environ["MATCHENGINE_SECRET"]})
+for name, url in exchange.urls["api"].items():
+    if isinstance(url, str):
+        exchange.urls["api"][name] = os.environ["MATCHENGINE_URL"] + "/" + url.split("/", 3)[3]
+
+
+def wait_after(error):
+    """As long as status 429 demands, and a second after other failures."""
+    is_limit = isinstance(error, ccxt.DDoSProtection)
+    time.sleep(int(exchange.last_response_headers.get("Retry-After", 1)) if is_limit else 1)
+
+
+def retry(call, *arguments):
+    """Only for requests that do no harm if they are executed twice."""
+    while True:
+        try:
+            return call(*arguments)
+        except ccxt.OperationFailed as error:
+            wait_after(error)
+
+
+def place(kind, side, quantity, price=None):
+    """Send an order at most once, and return when its outcome is certain."""
+    client_id = uuid.uuid4().hex
+    try:
+        exchange.create_order(SYMBOL, kind, side, quantity, price, {"newClientOrderId": client_id})
+    except (ccxt.DDoSProtection, ccxt.MarketClosed) as error:  # it was not executed
+        wait_after(error)
+    except ccxt.OperationFailed:  # it may have been executed, so ask
+        try:
+            retry(exchange.fetch_order, None, SYMBOL, {"origClientOrderId": client_id})
+        except ccxt.OrderNotFound:  # it may be under way, until its signature is too old
+            time.sleep(exchange.options["recvWindow"] / 1000)
+
+
+def owned():
+    return retry(exchange.fetch_balance)["total"].get(BASE, 0)
+
+
+# A flag, because KeyboardInterrupt could come between an order and its answer.
+stop = threading.Event()
+signal.signal(signal.SIGINT, lambda *_: stop.set())
+
+at_start = owned()
+while not stop.is_set():
+    price = retry(exchange.fetch_ticker, SYMBOL)["last"]
+    place("market", "buy", QUANTITY)
+    place("limit", "buy", QUANTITY, price * 0.8)
+    time.sleep(1)
+
+# The exchange knows what is open and what is owned, also of orders whose answers were lost.
+with contextlib.suppress(ccxt.OrderNotFound):
+    retry(exchange.cancel_all_orders, SYMBOL)
+with contextlib.suppress(ccxt.InvalidOrder, ccxt.BadRequest):  # the rest is too small for an order
+    while (position := owned() - at_start) > 0:
+        place("market", "sell", position)

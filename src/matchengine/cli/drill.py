@@ -1,0 +1,128 @@
+"""``matchengine drill``."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import shutil
+from collections.abc import Iterable
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Final
+
+from cyclopts import Parameter
+
+from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.loop import run
+from matchengine.cli.options import Json, whole
+from matchengine.cluster.processes import free_addresses
+from matchengine.replication.config import check_address, is_loopback
+from matchengine.tools.drill.judge import BotIntent
+from matchengine.tools.drill.report import DrillVerdict
+from matchengine.tools.drill.schedule import DrillFaultKind, parse_kinds
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.util.printable import json_line
+
+_ALL_FAULTS: Final = ",".join(DrillFaultKind)
+_DAY_S: Final = 86_400
+_EXITS: Final = {DrillVerdict.PASSED: Exit.OK, DrillVerdict.FAILED: Exit.FAILED, DrillVerdict.INCOMPLETE: Exit.DEGRADED}
+
+
+def drill(
+    *words: Annotated[str, Parameter(name="[FILE] [-- COMMAND...]")],
+    seed: Annotated[int, whole(0, 2**63 - 1)] = 0,
+    faults: Annotated[str, Parameter(show_default=False)] = _ALL_FAULTS,
+    hold: Annotated[tuple[str, ...], Parameter(negative="", show_default=False)] = (),
+    leave_orders: Annotated[int, whole(0, 10**9)] = 0,
+    account: str = "",
+    listen: str = "",
+    timeout: Annotated[int, whole(1, _DAY_S)] = 300,
+    grace: Annotated[int, whole(1, _DAY_S)] = 30,
+    work_dir: Path | None = None,
+    json: Json = False,
+) -> int:
+    """Run a market for an unchanged Binance bot, inject the faults of real venues, and report the bot's mistakes.
+
+    Example: `matchengine drill --seed 7 -- python examples/careful_bot.py`
+
+    The bot finds the market in MATCHENGINE_URL, MATCHENGINE_WS_URL, MATCHENGINE_API_KEY and MATCHENGINE_SECRET.
+    Progress and the bot's output go to stderr. Exit code 0: passed. 1: the bot has made a mistake. 4: it has never
+    traded, or a fault has never struck. See docs/drill.md.
+
+    Parameters
+    ----------
+    words
+        A venue file, whose name ends in `.toml`; by default the market of `matchengine up`. Then the bot's command;
+        without one, the drill prints address and key, and waits for a bot.
+    seed
+        Determines the order and the strength of the faults; 0 chooses a random seed and prints it.
+    faults
+        Kinds of faults, separated by commas; by default all: lost-answer, slow-answers, dropped-streams, rate-limit,
+        halt, price-gap, killed-leader.
+    hold
+        A position that the bot means to keep, long or short, such as `BTC=0.5`; once for each asset.
+    leave_orders
+        How many orders the bot means to leave open.
+    account
+        The name of the bot's account; by default the first one with a key.
+    listen
+        host:port for the bot, on the loopback interface; by default a free port.
+    timeout
+        Seconds for which a fault waits for an order or a request.
+    grace
+        Seconds that the bot has to clean up after SIGINT.
+    work_dir
+        Directory for the nodes' temporary data; must be on a disk.
+
+    """
+    try:
+        from matchengine.tools.drill.run import DrillSettings, run_drill  # noqa: PLC0415 - its packages are optional
+    except ModuleNotFoundError as error:
+        raise missing_package(error, "web") from error
+    # The parser does not tell where "--" was.
+    has_file = bool(words) and words[0].endswith(".toml")
+    file, command = read_venue(Path(words[0]) if has_file else EXAMPLES["crypto"]), words[has_file:]
+    if command and not shutil.which(command[0]):
+        raise ValueError(f"COMMAND {command[0]!r} is not an executable, nor a venue file, whose name ends in .toml")
+    listen = listen or free_addresses(1)[0]
+    check_address("listen", listen)
+    if not is_loopback(listen):
+        raise ValueError(f"--listen {listen} is not on the loopback interface, such as 127.0.0.1:8080")
+    settings = DrillSettings(
+        seed=seed or secrets.randbelow(2**31) + 1,
+        kinds=parse_kinds(faults.split(",")),
+        command=command,
+        account=_account_in(file, account),
+        listen=listen,
+        intent=BotIntent(_parse_positions(file, hold), leave_orders),
+        timeout_s=timeout,
+        grace_s=grace,
+        work_dir=work_dir,
+    )
+    require_fresh()
+    complain(f"drill with seed {settings.seed}")
+    report = run(run_drill(file, settings, complain))
+    print(json_line(report) if json else report.text())
+    return _EXITS[report.verdict]
+
+
+def _account_in(file: VenueFile, name: str) -> str:
+    names = [key.trader for key in file.keys if not key.operator]
+    if not names:
+        raise ValueError(f"{file.path}: no account has a key; give the bot's account `key = true`")
+    if name and name not in names:
+        raise ValueError(f"--account {name!r} is not an account with a key in {file.path}, such as {names[0]}")
+    return name or names[0]
+
+
+def _parse_positions(file: VenueFile, texts: Iterable[str]) -> dict[str, Decimal]:
+    assets = sorted({each.assets.get("base") or each.symbol for each in file.instruments})
+    positions = {}
+    for text in texts:
+        asset, _, quantity = text.rpartition("=")
+        if asset not in assets or not re.fullmatch(r"[0-9]+(\.[0-9]+)?", quantity):
+            raise ValueError(f"--hold {text!r} is not ASSET=QUANTITY, with one of {', '.join(assets)}")
+        positions[asset] = Decimal(quantity)
+    return positions

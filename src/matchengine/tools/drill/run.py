@@ -1,0 +1,179 @@
+"""A whole drill: a market in a temporary directory, the proxy, the bot, the faults, and the report."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from matchengine.cluster.directories import work_directory
+from matchengine.errors import ClusterError
+from matchengine.gateways.web.server import listen
+from matchengine.tools.drill.injector import DrillInjector
+from matchengine.tools.drill.interference import Interference
+from matchengine.tools.drill.judge import BotIntent, DrillRecord, judge_bot
+from matchengine.tools.drill.proxy import proxying
+from matchengine.tools.drill.report import DrillReport, FaultOutcome
+from matchengine.tools.drill.schedule import DrillFaultKind, plan_faults
+from matchengine.tools.drill.traffic import BotTraffic
+from matchengine.tools.up.running import RunningVenue, open_venue
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.venue.client.exchange import ExchangeReader
+
+_STDERR: Final = 2
+_POLL_S: Final = 0.1
+_REJECTED: Final = "8"
+
+
+class DrillSettings(msgspec.Struct, frozen=True):
+    """The options of ``matchengine drill``.  Without a ``command``, the user starts the bot."""
+
+    seed: int
+    kinds: set[DrillFaultKind]
+    command: Sequence[str]
+    account: str
+    listen: str
+    intent: BotIntent
+    timeout_s: float
+    grace_s: float
+    work_dir: Path | None
+
+
+async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Callable[[str], None]) -> DrillReport:
+    """The first Ctrl-C or SIGTERM after the market has opened ends the drill early, and the second abandons it."""
+    interference = Interference()
+    faults = [FaultOutcome(fault) for fault in plan_faults(settings.seed, settings.kinds)]
+    with listen(settings.listen) as listening, work_directory(settings.work_dir) as directory:
+        up = replace(file.up, directory=directory, port=0, web="127.0.0.1:0", fix="", https=None, insecure=False)
+        async with open_venue(replace(file, up=up), lambda event: on_progress(event.text)) as venue:
+            key, interrupted = venue.keys[settings.account], _interruption()
+            variables = {
+                "MATCHENGINE_URL": f"http://{settings.listen}",
+                "MATCHENGINE_WS_URL": f"ws://{settings.listen}",
+                "MATCHENGINE_API_KEY": key.key,
+                "MATCHENGINE_SECRET": key.secret,
+            }
+            injecting = DrillInjector(venue, interference, settings.timeout_s, on_progress).inject
+            async with proxying(listening, venue.web, interference):
+
+                async def drill(*endings: Coroutine[Any, Any, object]) -> None:
+                    await _first(injecting(faults), venue.wait(), interrupted.wait(), *endings)
+
+                exit_code = 0
+                if settings.command:
+                    exit_code = await _with_command(settings, variables, drill, on_progress)
+                else:
+                    on_progress("start the bot with:" + "".join(f"\n  export {n}={v}" for n, v in variables.items()))
+                    await drill()
+                    interrupted.clear()
+                    await _first(_absence(interference, settings.grace_s, on_progress), interrupted.wait())
+            record = await _read_journal(venue, key.account, interference.traffic, faults, exit_code)
+    return judge_bot(settings.seed, record, settings.intent)
+
+
+def _interruption() -> asyncio.Event:
+    """Is set by the first Ctrl-C or SIGTERM.  Another one cancels the present task."""
+    interrupted, task = asyncio.Event(), asyncio.current_task()
+    assert task is not None
+    for number in (signal.SIGINT, signal.SIGTERM):
+        task.get_loop().add_signal_handler(number, lambda: task.cancel() if interrupted.is_set() else interrupted.set())
+    return interrupted
+
+
+async def _first(*jobs: Coroutine[Any, Any, object]) -> None:
+    """Run jobs until one of them ends, and raise its error."""
+    tasks = [asyncio.create_task(job) for job in jobs]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for task in done:
+        task.result()
+
+
+async def _with_command(
+    settings: DrillSettings,
+    variables: Mapping[str, str],
+    drill: Callable[..., Coroutine[Any, Any, None]],
+    on_progress: Callable[[str], None],
+) -> int:
+    """Run the bot during the drill.  Returns its exit code if it has ended by itself, and otherwise 0."""
+    bot = _start(settings.command, variables)
+
+    async def ended() -> None:
+        while bot.poll() is None:  # noqa: ASYNC110 - it is no process of asyncio
+            await asyncio.sleep(_POLL_S)
+
+    def send(number: signal.Signals) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(bot.pid, number)
+
+    try:
+        await drill(ended())
+        if bot.returncode is not None:
+            on_progress(f"the bot has ended by itself, with exit code {bot.returncode}")
+            return bot.returncode
+        on_progress(f"stopping the bot with SIGINT; it has {settings.grace_s:g} s to clean up")
+        send(signal.SIGINT)
+        try:
+            await asyncio.wait_for(ended(), settings.grace_s)
+        except TimeoutError:
+            on_progress("the bot has not ended in that time (--grace), and is killed")
+        return 0
+    finally:
+        send(signal.SIGKILL)
+        bot.wait()
+
+
+def _start(command: Sequence[str], variables: Mapping[str, str]) -> subprocess.Popen[bytes]:
+    """Not by the event loop, which may fork beside the threads of gRPC."""
+    try:
+        # In a session of its own, the bot gets no Ctrl-C from the terminal while a fault still lasts.
+        return subprocess.Popen(
+            command, env={**os.environ, **variables}, stdin=subprocess.DEVNULL, stdout=_STDERR, start_new_session=True
+        )
+    except OSError as error:
+        raise ClusterError(f"{command[0]} cannot be started: {error.strerror}") from error
+
+
+async def _absence(interference: Interference, duration_s: float, on_progress: Callable[[str], None]) -> None:
+    """Wait until a bot that has come has had no connection, and has made no request, for that time."""
+    requests = interference.traffic.requests
+    if requests:
+        on_progress(f"stop the bot; the report comes {duration_s:g} s after it has gone, or at Ctrl-C")
+    seen_s = time.time()
+    while requests and time.time() < max(seen_s, requests[-1].arrived_s) + duration_s:
+        await asyncio.sleep(_POLL_S)
+        if interference.connections:
+            seen_s = time.time()
+
+
+async def _read_journal(
+    venue: RunningVenue, account: int, traffic: BotTraffic, faults: list[FaultOutcome], exit_code: int
+) -> DrillRecord:
+    ended_s = time.time()
+    async with ExchangeReader(venue.cluster.addresses, account=account) as reader:
+        orders = {each.order_id: each async for page in reader.pages(reader.past_orders) for each in page.reports}
+        fills = [each async for page in reader.pages(reader.past_reports, executions=True) for each in page.reports]
+        return DrillRecord(
+            traffic,
+            faults,
+            {order_id: order for order_id, order in orders.items() if order.ord_status != _REJECTED},
+            fills,
+            {symbol: await reader.instrument_status(symbol) for symbol in {fill.symbol for fill in fills}},
+            {each.asset: Decimal(each.free) + Decimal(each.locked) for each in (await reader.balances()).balances},
+            ended_s,
+            exit_code,
+        )

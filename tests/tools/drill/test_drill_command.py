@@ -1,0 +1,80 @@
+"""``matchengine drill`` as docs/drill.md shows it: it names the careless bot's mistakes, and passes the careful one."""
+
+import json
+import shlex
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from running_gateway import ENVIRONMENT, require_package
+from tests.docs.page_blocks import ROOT, run_by
+
+from matchengine.cli.main import main
+
+#: The default market without its past, which takes longest to make.
+VENUE = """
+[assets]
+USDT = { decimals = 8 }
+BTC = { decimals = 8 }
+
+[instruments.BTCUSDT]
+base = "BTC"
+quote = "USDT"
+tick = "0.01"
+lot = "0.00001"
+min_amount = "5"
+fee_mode = "received"
+taker_fee = 1000
+flow = { price = "60000", volatility = 0.05, rate = 10 }
+
+[accounts.bot]
+number = 1
+funds = { USDT = "1000000" }
+key = true
+"""
+
+
+@pytest.mark.long
+@pytest.mark.integration
+def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
+    require_package("ccxt")
+    (tmp_path / "venue.toml").write_text(VENUE)
+    patient = f"{tmp_path / 'venue.toml'} --grace 300 -- {sys.executable} "
+
+    def drill(block):
+        words = shlex.split(block.changed({"-- python ": patient}).text)
+        command = [sys.executable, "-m", "matchengine.cli.main", *words[1:]]
+        return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
+
+    with ThreadPoolExecutor() as pool:
+        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"))
+
+    lines = careless.stdout.splitlines()
+    named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}
+    assert named == {"sent-twice", "limit-ignored", "orders-left", "position-left", "failed"}, careless.stderr
+    assert (careless.returncode, "faults 8 of 8" in lines[-1]) == (1, True)
+    assert all(loss in careless.stderr for loss in ("its connection is cut", "code -1007"))
+    assert careless.stdout.count("with another client id") >= 2
+
+    assert careful.returncode == 0, careful.stdout + careful.stderr
+    assert "Traceback" not in careful.stderr + careless.stderr
+    report = json.loads(careful.stdout)
+    assert (report["verdict"], report["mistakes"], len(report["faults"])) == ("passed", [], 8)
+    assert report["fills"] >= 2
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        ("--faults halt,flood", "--faults: 'flood' is not one of"),
+        ("--hold USDT=1", "--hold 'USDT=1' is not ASSET=QUANTITY, with one of BTC, ETH"),
+        ("--hold BTC=-1", "--hold 'BTC=-1' is not ASSET=QUANTITY"),
+        ("--account admin", "--account 'admin' is not an account with a key"),
+        ("--listen 0.0.0.0:8080", "--listen 0.0.0.0:8080 is not on the loopback interface"),
+        ("-- no-such-bot --help", "COMMAND 'no-such-bot' is not an executable"),
+    ],
+)
+def test_a_mistake_in_the_command_is_named_before_anything_starts(capsys, line, words):
+    assert main(["drill", *line.split()]) == 2
+    assert words in capsys.readouterr().err
