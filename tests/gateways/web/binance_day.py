@@ -53,7 +53,7 @@ async def trade(client: AsyncClient, accident) -> None:
 
     above = {"aboveType": "STOP_LOSS", "aboveStopPrice": "62000.0"}
     pair = await client.create_oco_order(**terms, **above, side="BUY", belowType="LIMIT_MAKER", belowPrice="58000.0")
-    assert [order["type"] for order in pair["orderReports"]] == ["LIMIT_MAKER", "STOP_LOSS"]
+    assert [order["type"] for order in pair["orderReports"]] == ["STOP_LOSS", "LIMIT_MAKER"]
 
     await accident()
     await client.cancel_order(symbol="BTCUSD", orderId=pair["orders"][0]["orderId"])

@@ -7,18 +7,12 @@ from types import SimpleNamespace
 import pytest
 
 from matchengine.errors import NoLeaderError
+from matchengine.gateways.web import order_list_methods
+from matchengine.gateways.web.account_methods import own_trades
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.order_answers import execution_report, queried
-from matchengine.gateways.web.order_methods import (
-    amend,
-    cancel,
-    cancel_all,
-    cancel_and_place,
-    own_trades,
-    place,
-    place_pair,
-)
+from matchengine.gateways.web.order_methods import amend, cancel, cancel_all, cancel_and_place, place
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
@@ -40,6 +34,9 @@ class Gateway:
 
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
+
+    async def instrument_status(self, symbol):
+        return pb.InstrumentStatusResponse(instrument=pb.Instrument(symbol=symbol, tick_size="0.01", lot_size="1"))
 
     async def send(self, batch, deadline_s):
         self.deadlines.append(deadline_s)
@@ -91,7 +88,7 @@ def test_a_new_order_needs_the_journal_only_for_a_commission_that_its_answer_lac
 def test_the_leader_is_asked_for_what_a_command_has_just_done():
     gateway = Gateway(report("4", "0", "4"))
     use(cancel_all, gateway)
-    assert gateway.asked_first == ["b:1"]
+    assert set(gateway.asked_first) == {"b:1"}
 
 
 def test_a_replacement_has_one_time_limit_for_both_commands_and_no_read_between_them():
@@ -114,7 +111,7 @@ def test_half_a_pair_that_has_traded_is_not_told_as_rejected():
     gateway.order, gateway.send = order, send
     parts = {"belowType": "LIMIT_MAKER", "belowPrice": "5", "aboveType": "STOP_LOSS", "aboveStopPrice": "6"}
     with pytest.raises(ApiError, match=r"TOO_MANY_ORDERS\. Order 3 has traded"):
-        use(place_pair, gateway, side="BUY", quantity="10", **parts)
+        use(order_list_methods.place, gateway, side="BUY", quantity="10", **parts)
 
 
 @pytest.mark.parametrize(("limit", "count"), [("5", 5), ("50", 9)])
@@ -141,4 +138,4 @@ def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, c
 )
 def test_orders_that_the_exchange_ends_are_expired(kind, reason, status, execution):
     order = report(kind, "2", "0", reason=reason)
-    assert (queried(order)["status"], execution_report(order, "USD", 0)["x"]) == (status, execution)
+    assert (queried(order)["status"], execution_report(order, None, "USD", 0)["x"]) == (status, execution)

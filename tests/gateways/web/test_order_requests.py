@@ -75,9 +75,9 @@ def test_terms_are_translated(text, terms):
         ("type=STOP_LOSS", -1128),
         ("type=STOP_LOSS&stopPrice=1&trailingDelta=5", -1128),
         (f"{LIMIT}&stopPrice=1", -1106),
-        (f"{LIMIT}&pegPriceType=MIDPOINT", -1130),
+        (f"{LIMIT}&pegPriceType=MIDPOINT", -1210),
         (f"{LIMIT}&icebergQty=", -1105),
-        (f"{LIMIT}&pegOffsetValue=2", -1104),
+        (f"{LIMIT}&pegOffsetValue=2", -1020),
         (f"{LIMIT}&price=2", -1101),
     ],
 )

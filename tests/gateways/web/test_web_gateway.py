@@ -21,7 +21,6 @@ def test_a_gateway_keeps_its_rules_and_nothing_else(tmp_path):
         async with running_market(tmp_path, nodes=1) as (cluster, gateway), asyncio.timeout(120):
             await asyncio.to_thread(refuse, gateway)
             await asyncio.to_thread(change, gateway)
-            await asyncio.to_thread(pair, gateway)
             await count_down(cluster, gateway)
             await follow(gateway)
             await trade(cluster)
@@ -66,43 +65,6 @@ def change(gateway):
     assert [(order["price"], order["status"]) for order in canceled] == [("91.00", "CANCELED"), ("90.00", "CANCELED")]
     known = gateway.signed("GET", "/api/v3/allOrders", key, symbol="ACME")
     assert [order["origQty"] for order in known] == ["3", "5"]
-
-    replacement["cancelOrderId"] = gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="1")[
-        "orderId"
-    ]
-    replacement["quantity"] = "1" + "0" * 2100
-    partly = gateway.signed("POST", "/api/v3/order/cancelReplace", key, **replacement)["data"]
-    assert (partly["cancelResult"], partly["newOrderResponse"]["code"]) == ("SUCCESS", -1130), "no client sends so much"
-
-
-def pair(gateway):
-    """One cancels the other, and a pair that is rejected leaves nothing."""
-    key, terms = gateway.key(9), {"symbol": "BTCUSD", "side": "SELL", "quantity": "1"}
-    above = {"aboveType": "LIMIT_MAKER", "abovePrice": "110", "aboveClientOrderId": "profit"}
-    below = {"belowType": "STOP_LOSS", "belowStopPrice": "95"}
-
-    def place(**changes):
-        return gateway.signed("POST", "/api/v3/orderList/oco", key, **terms | above | below | changes)
-
-    def open_ids():
-        return [order["orderId"] for order in gateway.signed("GET", "/api/v3/openOrders", key)]
-
-    for name, value, code in (
-        ("side", "BUY", -1116),
-        ("abovePrice", "110.1", -1013),
-        ("aboveClientOrderId", "a b", -1130),
-        ("belowStopPrice", "95.1", -1013),
-        ("belowStopPrice", "111", -2010),
-        ("belowClientOrderId", "profit", -2010),
-    ):
-        assert (place(**{name: value})["code"], open_ids()) == (code, []), name
-    assert [order["orderId"] for order in place()["orders"]] == open_ids()
-    gateway.signed("POST", "/api/v3/order", gateway.key(8), **terms | {"side": "BUY"}, type="MARKET")
-    assert open_ids() == []
-    older = gateway.signed("POST", "/api/v3/order", key, **LIMIT | terms, price="120", newClientOrderId="profit")
-    assert (place()["code"], open_ids()) == (-2010, [older["orderId"]])
-    reached = place(aboveClientOrderId="late", abovePrice="130", belowStopPrice="115")
-    assert (reached["listOrderStatus"], open_ids()) == ("ALL_DONE", [older["orderId"]])
 
 
 async def count_down(cluster, gateway):

@@ -113,7 +113,7 @@ def test_a_market_order_ends_with_its_amount_or_with_the_funds(tmp_path):
             names = ("status", "origQty", "executedQty", "cummulativeQuoteQty", "origQuoteOrderQty")
             spent = await trader.ask("order", "POST", **ETH, type="MARKET", quoteOrderQty="204")
             assert [spent[name] for name in names] == ["FILLED", "2.00", "2.00", "200.0000", "204"]
-            assert (await hear(socket, 6))[4] == "REPLACED FILLED 2.00 0 None"
+            assert (await hear(socket, 4))[::2] == ["NEW NEW 2.00 0 None", "TRADE FILLED 2.00 0.00200000 ETH"]
             await other.new_order("COIN", SELL, "1", "100", cl_ord_id=3)
             cut = await trader.ask("order", "POST", **ETH, type="MARKET", quantity=5)
             assert [cut[name] for name in names] == ["EXPIRED", "5.00", "2.40", "800.0000", "0"]

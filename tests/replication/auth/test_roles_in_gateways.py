@@ -56,11 +56,19 @@ async def last_report(market):
 ACME = {"symbol": "ACME"}
 TAKING = ACME | {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "1", "price": "100"}
 OPEN = ACME | {"origClientOrderId": "open"}
-PAIR = {"belowType": "LIMIT_MAKER", "belowPrice": "60", "aboveType": "STOP_LOSS", "aboveStopPrice": "200"}
+PAIR = {"belowType": "LIMIT_MAKER", "belowPrice": "40", "aboveType": "STOP_LOSS", "aboveStopPrice": "200"}
 #: The parameters of each method for an account, by its name in requests by WebSocket.
 SIGNED = {
     "order.place": TAKING,
-    "orderList.place.oco": ACME | {"side": "BUY", "quantity": "1"} | PAIR,
+    "orderList.place.oco": ACME | {"side": "BUY", "quantity": "1"} | PAIR | {"listClientOrderId": "list"},
+    "orderList.place": ACME | {"side": "BUY", "quantity": "1", "price": "40", "stopPrice": "200"},
+    "orderList.status": {"origClientOrderId": "list"},
+    "openOrderLists.status": {},
+    "allOrderLists": {},
+    "orderList.cancel": ACME | {"listClientOrderId": "list"},
+    "/order": OPEN | {"quantity": "6"},
+    "order.amendments": ACME | {"orderId": "4"},
+    "account.commission": ACME,
     "order.test": TAKING,
     "order.status": OPEN,
     "order.amend.keepPriority": OPEN | {"newQty": "5"},

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
 from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.order_answers import execution_report
+from matchengine.gateways.web.order_answers import ACCEPTED, AMENDED, RESTATED, OrderList, execution_report, list_status
+from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
@@ -41,11 +42,46 @@ class AccountFeed(SharedFeed):
             async for batch in batches:
                 if batch.gap:
                     self.tell_gap(batch.complete_since)
-                self.publish_all(EVENTS, self._events(batch.rows(), now_ms()))
+                self.publish_all(EVENTS, await self._events([*batch.rows()]))
                 self.advance(batch.sequence)
 
-    def _events(self, reports: Iterable[AnyReport], time_ms: int) -> Iterator[dict[str, Any]]:
-        for report in reports:
-            if changes_order(report):
-                yield execution_report(report, self._quote, time_ms)
-            yield from balance_events(report, time_ms)
+    async def _events(self, reports: Sequence[AnyReport]) -> Iterator[dict[str, Any]]:
+        changes = [*filter(changes_order, reports)]
+        lists = await read_lists(self._reader, changes)
+        return _events(reports, lists, _fold(changes, lists), self._quote)
+
+
+def _events(
+    reports: Iterable[AnyReport], lists: Mapping[int, OrderList], folded: Container[int], quote: str
+) -> Iterator[dict[str, Any]]:
+    time_ms = now_ms()
+    for report in reports:
+        if changes_order(report) and report.sequence not in folded:
+            listed = lists.get(report.order_id)
+            if listed and (event := list_status(report, listed, time_ms)):
+                yield event
+            yield execution_report(report, listed, quote, time_ms)
+        yield from balance_events(report, time_ms)
+
+
+def _fold(reports: Sequence[AnyReport], lists: Container[int]) -> set[int]:
+    """Put what changes an order on its arrival into its other reports; returns the sequences that are then not told.
+
+    At Binance, an order by amount has its final quantity from the start, and the stop of a list has its own client id.
+    """
+    accepted = {report.order_id: report for report in reports if report.exec_type == ACCEPTED}
+    latest, folded = {report.order_id: report for report in reports}, set()
+    for report in reports:
+        first, last = accepted.get(report.order_id), latest[report.order_id]
+        if first is None or first.index != report.index:
+            continue
+        if report.by_amount and last.cum_notional:
+            report.order_qty = last.order_qty
+            if report.trade_id and report.cum_qty == last.order_qty:
+                report.ord_status = last.ord_status
+            if report.exec_type == RESTATED and not report.reason:
+                folded.add(report.sequence)
+        elif report.exec_type == AMENDED and report.order_id in lists and report.order_qty == first.order_qty:
+            first.cl_ord_id, first.text_id = report.cl_ord_id, report.text_id
+            folded.add(report.sequence)
+    return folded

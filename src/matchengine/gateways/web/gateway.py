@@ -33,6 +33,8 @@ logger = logging.getLogger(__name__)
 _MOST_FEEDS: Final = 256
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0
+#: How old the fee rates in ``account`` may be.  Bots ask for that all the time, and it takes a read for each market.
+_RECENT_S: Final = 10.0
 #: Markets that are read at the same time for one request about several, and for all such requests.
 _AT_ONCE: Final = 8
 _AT_ONCE_FOR_ALL: Final = 32
@@ -80,6 +82,8 @@ class WebGateway:
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._markets: dict[str, Market] = {}
         self._looked_s = -_LOOK_AGAIN_S
+        self._recent: list[pb.InstrumentStatusResponse] = []
+        self._recent_s = -_RECENT_S
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
         return TradeFeed(self.reader, self.history, symbol)
@@ -165,6 +169,12 @@ class WebGateway:
     async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
         """Phase and rules of each market."""
         return await self.read_each(markets, self.reader.instrument_status)
+
+    async def recent_statuses(self) -> list[pb.InstrumentStatusResponse]:
+        """Those of all markets, as they were a few seconds ago at most."""
+        if (now_s := asyncio.get_running_loop().time()) - self._recent_s >= _RECENT_S:
+            self._recent, self._recent_s = await self.statuses([*(await self.markets()).values()]), now_s
+        return self._recent
 
     async def read_each(self, markets: Sequence[Market], read: Callable[[str], Awaitable[T]]) -> list[T]:
         """``read(symbol)`` of each market, a few at a time.  A request about one market does not wait for others."""

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
+from matchengine.gateways.web.commissions import rates
 from matchengine.gateways.web.numbers import EXACT, plain
 from matchengine.gateways.web.order_requests import ORDER_TYPES
 from matchengine.v1 import exchange_pb2 as pb
@@ -67,12 +68,8 @@ def status_of(rules: pb.InstrumentRules) -> str:
 
 
 def fee_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, str]:
-    """A row of ``asset/tradeFee``: parts of the notional, and below 0 for a rebate."""
-    rules = status.rules
-    is_charged = rules.positions or status.instrument.HasField("assets")
-    millionths = (rules.maker_fee - rules.maker_rebate, rules.taker_fee) if is_charged else (0, 0)
-    maker, taker = (plain(Decimal(each) / 1_000_000) for each in millionths)
-    return {"symbol": market.symbol, "makerCommission": maker, "takerCommission": taker}
+    """A row of ``asset/tradeFee``."""
+    return {"symbol": market.symbol, **{f"{role}Commission": rate for role, rate in rates(status).items()}}
 
 
 def symbol_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, Any]:

@@ -10,7 +10,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from matchengine.gateways.web import account_methods as account
 from matchengine.gateways.web import market_methods as market
+from matchengine.gateways.web import order_list_methods as lists
 from matchengine.gateways.web import order_methods as order
 from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
@@ -70,18 +72,26 @@ OPERATIONS: Final = (
     ApiOperation("GET", "/sapi/v1/asset/tradeFee", "", market.trade_fees, is_signed=True),
     ApiOperation("GET", "rateLimit/order", "account.rateLimits.orders", market.order_rate, is_signed=True),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
-    ApiOperation("POST", "orderList/oco", "orderList.place.oco", order.place_pair, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
-    ApiOperation("GET", "order", "order.status", order.status, is_signed=True),
+    ApiOperation("GET", "order", "order.status", account.status, is_signed=True),
     ApiOperation("DELETE", "order", "order.cancel", order.cancel, is_signed=True),
     ApiOperation("POST", "order/cancelReplace", "order.cancelReplace", order.cancel_and_place, is_signed=True),
     ApiOperation("PUT", "order/amend/keepPriority", "order.amend.keepPriority", order.amend, is_signed=True),
-    ApiOperation("GET", "openOrders", "openOrders.status", order.open_orders, is_signed=True, weight=_LIST),
+    ApiOperation("PUT", "/order", "", order.change, is_signed=True),
+    ApiOperation("GET", "openOrders", "openOrders.status", account.open_orders, is_signed=True, weight=_LIST),
     ApiOperation("DELETE", "openOrders", "openOrders.cancelAll", order.cancel_all, is_signed=True),
     ApiOperation("POST", "countdownCancelAll", "countdownCancelAll", order.cancel_all_later, is_signed=True),
-    ApiOperation("GET", "allOrders", "allOrders", order.all_orders, is_signed=True, weight=_LIST),
-    ApiOperation("GET", "myTrades", "myTrades", order.own_trades, is_signed=True, weight=_LIST),
-    ApiOperation("GET", "account", "account.status", order.account, is_signed=True),
+    ApiOperation("GET", "allOrders", "allOrders", account.all_orders, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "myTrades", "myTrades", account.own_trades, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "account", "account.status", account.account, is_signed=True),
+    ApiOperation("GET", "account/commission", "account.commission", account.commission, is_signed=True),
+    ApiOperation("GET", "order/amendments", "order.amendments", account.amendments, is_signed=True, weight=_LIST),
+    ApiOperation("POST", "orderList/oco", "orderList.place.oco", lists.place, is_signed=True),
+    ApiOperation("POST", "order/oco", "orderList.place", lists.place_in_old_form, is_signed=True),
+    ApiOperation("GET", "orderList", "orderList.status", lists.status, is_signed=True),
+    ApiOperation("DELETE", "orderList", "orderList.cancel", lists.cancel, is_signed=True),
+    ApiOperation("GET", "openOrderList", "openOrderLists.status", lists.open_lists, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "allOrderList", "allOrderLists", lists.all_lists, is_signed=True, weight=_LIST),
 )
 
 

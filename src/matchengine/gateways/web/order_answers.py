@@ -1,17 +1,20 @@
-"""Orders and fills as JSON, in answers and in the user data stream.  Each is made of one full report."""
+"""Orders, lists and fills as JSON, in answers and in the user data stream.  Each is made of full reports."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
-from matchengine.gateways.web.order_requests import SELF_TRADES, TIMES_IN_FORCE
+from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport
+
+#: Values of ``exec_type``.
+ACCEPTED, AMENDED, RESTATED, TRIGGERED = "0", "5", "D", "L"
 
 _SIDES: Final[dict[int, str]] = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
 _TYPES: Final[dict[int, str]] = {
@@ -22,6 +25,7 @@ _TYPES: Final[dict[int, str]] = {
 }
 _TIMES_IN_FORCE: Final[dict[int, str]] = {value: name for name, value in TIMES_IN_FORCE.items()}
 _SELF_TRADES: Final[dict[int, str]] = {value: name for name, value in SELF_TRADES.items()}
+_PEGS: Final[dict[int, str]] = {value: name for name, value in PEGS.items()}
 _STATUSES: Final = {
     "0": "NEW",
     "1": "PARTIALLY_FILLED",
@@ -30,18 +34,18 @@ _STATUSES: Final = {
     "8": "REJECTED",
     "C": "EXPIRED",
 }
-#: Orders that the exchange cancels by itself are expired for Binance.
-_EXPIRED: Final = {
-    "IOC_REMAINDER": "EXPIRED",
-    "MARKET_REMAINDER": "EXPIRED",
-    "FOK_UNFILLED": "EXPIRED",
-    "MIN_QUANTITY_UNFILLED": "EXPIRED",
-    "BEYOND_COLLAR": "EXPIRED",
-    "BEYOND_BAND": "EXPIRED",
-    "AMOUNT_OUT_OF_LIMITS": "EXPIRED",
-    "AUCTION_REMAINDER": "EXPIRED",
-    "INSUFFICIENT_FUNDS": "EXPIRED",
-    "SELF_TRADE_PREVENTED": "EXPIRED_IN_MATCH",
+#: Orders that the exchange cancels by itself are expired for Binance, with this ``expiryReason``.
+_EXPIRIES: Final = {
+    "IOC_REMAINDER": "UNFILLED_IOC_QUANTITY_EXPIRED",
+    "MARKET_REMAINDER": "INSUFFICIENT_LIQUIDITY",
+    "FOK_UNFILLED": "UNFILLED_FOK_ORDER_EXPIRED",
+    "MIN_QUANTITY_UNFILLED": "INSUFFICIENT_LIQUIDITY",
+    "BEYOND_COLLAR": "EXECUTION_RULE_PRICE_RANGE_EXCEEDED",
+    "BEYOND_BAND": "EXECUTION_RULE_PRICE_RANGE_EXCEEDED",
+    "AMOUNT_OUT_OF_LIMITS": "REJECTED",
+    "AUCTION_REMAINDER": "INSUFFICIENT_LIQUIDITY",
+    "INSUFFICIENT_FUNDS": "REJECTED",
+    "PARTNER_DONE": "OCO_TRIGGER",
 }
 _OPEN: Final = frozenset(("NEW", "PARTIALLY_FILLED"))
 #: What events call the exchange's reports.
@@ -59,8 +63,43 @@ _UNKNOWN: Final = "-1"
 #: The attributes that a report has from its new order.
 _ATTRIBUTES: Final = (
     "text_id", "ord_type", "time_in_force", "post_only", "self_trade", "stop_price", "display_quantity", "expire_time",
-    "trail", "take_profit", "activation_price",
+    "trail", "take_profit", "activation_price", "peg", "floating",
 )  # fmt: skip
+#: What events call the fields that only some orders have.
+_LETTERS: Final = {
+    "trailingDelta": "d", "trailingTime": "D", "pegPriceType": "gP", "peggedPrice": "gp", "expiryReason": "eR",
+}  # fmt: skip
+
+
+class OrderList(NamedTuple):
+    """The client id of a list, and reports of its legs."""
+
+    name: str
+    stop: AnyReport
+    limit: AnyReport
+
+    @property
+    def id(self) -> int:
+        """Its ``orderListId``."""
+        return self.stop.order_id
+
+    @property
+    def legs(self) -> tuple[AnyReport, AnyReport]:
+        """Both, in the order of their ids."""
+        return self.stop, self.limit
+
+    @property
+    def is_open(self) -> bool:
+        """Whether a leg can still trade."""
+        return any(map(is_open, self.legs))
+
+    def ended_before(self, report: AnyReport) -> AnyReport | None:
+        """The other leg, if it had ended before a report of one leg."""
+        other = self.limit if report.order_id == self.id else self.stop
+        return other if not is_open(other) and other.sequence < report.sequence else None
+
+
+# --- orders --------------------------------------------------------------------------------
 
 
 def as_sent(request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: int) -> pb.Report:
@@ -72,6 +111,7 @@ def as_sent(request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: i
     order = pb.Report(entry_time=exchange_time, exchange_time=exchange_time)
     order.MergeFrom(own[-1])
     order.MergeFrom(pb.Report(**{name: getattr(request, name) for name in _ATTRIBUTES}))
+    order.waiting = is_stop(order) and all(report.exec_type != TRIGGERED for report in own)
     # The exchange may make an order smaller.  Only a report that ends its remainder does not tell the quantity.
     sized = (report for report in reversed(own) if is_open(report) or _status(report) == "FILLED")
     order.order_qty = _quantity_left(next(sized, own[0]))
@@ -88,10 +128,18 @@ def _quantity(order: AnyReport) -> str:
     return order.order_qty or (_quantity_left(order) if is_open(order) else _UNKNOWN)
 
 
-def _status(order: AnyReport) -> str:
+def _status(order: AnyReport, listed: OrderList | None = None) -> str:
     status = _STATUSES.get(order.ord_status, "NEW")
-    # Some of these reasons also reject an order, or only make it smaller.
-    return _EXPIRED.get(order.reason, status) if status == "CANCELED" else status
+    # Some of the reasons also reject an order, or only make it smaller.
+    if status != "CANCELED":
+        return status
+    if order.reason == "PARTNER_DONE":
+        # Who cancels one leg cancels both.
+        first = listed and listed.ended_before(order)
+        return "EXPIRED" if listed and not (first and _status(first) == "CANCELED") else status
+    if order.reason == "SELF_TRADE_PREVENTED":
+        return "EXPIRED_IN_MATCH"
+    return "EXPIRED" if order.reason in _EXPIRIES else status
 
 
 def is_open(order: AnyReport) -> bool:
@@ -99,8 +147,31 @@ def is_open(order: AnyReport) -> bool:
     return _status(order) in _OPEN
 
 
+def is_stop(order: AnyReport) -> bool:
+    """Whether the order has waited for a price, or still does."""
+    return order.ord_type in (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
+
+
 def _client_id(order: AnyReport) -> str:
     return order.text_id or str(order.cl_ord_id)
+
+
+def _earlier_client_id(report: AnyReport) -> str:
+    """That by which an amendment has named the order."""
+    return report.orig_text_id or str(report.orig_cl_ord_id)
+
+
+def _execution_id(report: AnyReport) -> int:
+    """Nodes without a journal do not number the reports of an account."""
+    return report.sequence or report.index
+
+
+def _working_time(order: AnyReport) -> int:
+    """Only the report of the trigger has its time, and those of a market order, which ends at once."""
+    if order.waiting:
+        return -1
+    is_at_trigger = order.exec_type == TRIGGERED or order.ord_type == pb.ORD_TYPE_STOP
+    return milliseconds(order.exchange_time if is_at_trigger else order.entry_time)
 
 
 def _type(order: AnyReport) -> str:
@@ -130,28 +201,32 @@ def _is_maker(fill: AnyReport) -> bool:
     return fill.liquidity in (pb.LIQUIDITY_MAKER, pb.LIQUIDITY_AUCTION)
 
 
-def _body(order: AnyReport) -> dict[str, Any]:
+def _list_id(listed: OrderList | None) -> int:
+    return listed.id if listed else -1
+
+
+def _body(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
     """The fields that all answers about an order have."""
     return {
         "symbol": order.symbol,
         "orderId": order.order_id,
-        "orderListId": -1,
+        "orderListId": _list_id(listed),
         "clientOrderId": _client_id(order),
         "price": order.price or "0",
         "origQty": _quantity(order),
         "executedQty": order.cum_qty or "0",
         "origQuoteOrderQty": "0",
         "cummulativeQuoteQty": _paid(order),
-        "status": _status(order),
+        "status": (status := _status(order, listed)),
         "timeInForce": _time_in_force(order),
         "type": _type(order),
         "side": _SIDES[order.side],
         "selfTradePreventionMode": _SELF_TRADES[order.self_trade],
-        **_terms(order),
+        **_terms(order, status),
     }
 
 
-def _terms(order: AnyReport) -> dict[str, Any]:
+def _terms(order: AnyReport, status: str) -> dict[str, Any]:
     """The fields that only some orders have."""
     terms: dict[str, Any] = {"stopPrice": _stop_price(order), "icebergQty": order.display_quantity}
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
@@ -160,25 +235,31 @@ def _terms(order: AnyReport) -> dict[str, Any]:
         terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
     else:
         terms["trailingAmount"] = order.trail
+    if order.trail and not order.activation_price:
+        terms["trailingTime"] = milliseconds(order.entry_time)
+    if order.peg in _PEGS:
+        terms["pegPriceType"], terms["peggedPrice"] = _PEGS[order.peg], "" if order.floating else order.price
+    if status == "EXPIRED":
+        terms["expiryReason"] = _EXPIRIES.get(order.reason, "EXCHANGE_CANCELED")
     return {name: value for name, value in terms.items() if value}
 
 
-def queried(order: AnyReport, stop_price: str = "") -> dict[str, Any]:
+def queried(order: AnyReport, listed: OrderList | None = None, stop_price: str = "") -> dict[str, Any]:
     """The answer to a query of an order; ``stop_price`` is that to which a trailing stop has moved."""
     return {
-        **_body(order),
+        **_body(order, listed),
         "stopPrice": _stop_price(order) or stop_price or "0",
         "icebergQty": order.display_quantity or "0",
         "time": milliseconds(order.entry_time),
         "updateTime": milliseconds(order.exchange_time),
-        "workingTime": milliseconds(order.entry_time),
+        "workingTime": _working_time(order),
         "isWorking": not order.waiting,
     }
 
 
 def placed(order: AnyReport, response_type: str) -> dict[str, Any]:
     """A new order without its fills, in the short form ``ACK`` or whole."""
-    body = {**_body(order), "transactTime": (time_ms := milliseconds(order.entry_time)), "workingTime": time_ms}
+    body = {**_body(order, None), "transactTime": milliseconds(order.entry_time), "workingTime": _working_time(order)}
     if response_type == "ACK":
         return {name: body[name] for name in ("symbol", "orderId", "orderListId", "clientOrderId", "transactTime")}
     return body
@@ -200,37 +281,41 @@ def _fee_asset(fill: AnyReport, quote: str) -> str:
     return fill.fee_asset or assets_of(fill.symbol, quote)[1]
 
 
-def placed_pair(orders: list[dict[str, Any]], name: str, *, is_open: bool) -> dict[str, Any]:
-    """Two orders as :func:`placed` has them, as a list with the id of the first."""
-    first = orders[0]
-    return {
-        "orderListId": first["orderId"],
-        "contingencyType": "OCO",
-        "listStatusType": "EXEC_STARTED" if is_open else "ALL_DONE",
-        "listOrderStatus": "EXECUTING" if is_open else "ALL_DONE",
-        "listClientOrderId": name,
-        "transactionTime": first["transactTime"],
-        "symbol": first["symbol"],
-        "orders": [{field: order[field] for field in ("symbol", "orderId", "clientOrderId")} for order in orders],
-        "orderReports": [{**order, "orderListId": first["orderId"]} for order in orders],
-    }
+def canceled(order: AnyReport, listed: OrderList | None, cancel_id: str) -> dict[str, Any]:
+    """A cancelled order, with the fields of its list; ``cancel_id`` is the name of the cancellation."""
+
+    def row(report: AnyReport) -> dict[str, Any]:
+        names = {"origClientOrderId": _client_id(report), "clientOrderId": cancel_id}
+        return {**_body(report, listed), **names, "transactTime": milliseconds(report.exchange_time)}
+
+    return row(order) | (with_reports(listed, map(row, listed.legs)) if listed else {})
 
 
-def canceled(order: AnyReport, cancel_id: str) -> dict[str, Any]:
-    """A cancelled order; ``cancel_id`` is the name that the caller gives to the cancellation."""
-    return {
-        **_body(order),
-        "origClientOrderId": _client_id(order),
-        "clientOrderId": cancel_id,
-        "transactTime": milliseconds(order.exchange_time),
-    }
-
-
-def amended(order: AnyReport) -> dict[str, Any]:
+def amended(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
     """The answer to a change of an order's quantity."""
     names = {"origQty": "qty", "cummulativeQuoteQty": "cumulativeQuoteQty"}
-    body = {names.get(name, name): value for name, value in _body(order).items()}
-    return {"transactTime": milliseconds(order.exchange_time), "executionId": order.index, "amendedOrder": body}
+    body = {names.get(name, name): value for name, value in _body(order, listed).items()}
+    body |= {"origClientOrderId": _earlier_client_id(order), "workingTime": _working_time(order)}
+    return {
+        "transactTime": milliseconds(order.exchange_time),
+        "executionId": _execution_id(order),
+        "amendedOrder": body | {"preventedQty": "0", "quoteOrderQty": "0"},
+        **({"listStatus": order_list(listed)} if listed else {}),
+    }
+
+
+def amendment(before: AnyReport, after: AnyReport) -> dict[str, Any]:
+    """A row of ``order/amendments``, from the report of an amendment and the one before it."""
+    return {
+        "symbol": after.symbol,
+        "orderId": after.order_id,
+        "executionId": _execution_id(after),
+        "origClientOrderId": _earlier_client_id(after),
+        "newClientOrderId": _client_id(after),
+        "origQty": _quantity(before),
+        "newQty": _quantity(after),
+        "time": milliseconds(after.exchange_time),
+    }
 
 
 def replaced(canceled: dict[str, Any] | ApiError, placed: dict[str, Any] | ApiError | None) -> dict[str, Any]:
@@ -253,13 +338,13 @@ def _result(outcome: dict[str, Any] | ApiError) -> str:
     return "FAILURE" if isinstance(outcome, ApiError) else "SUCCESS"
 
 
-def own_trade(fill: AnyReport, quote: str) -> dict[str, Any]:
+def own_trade(fill: AnyReport, listed: OrderList | None, quote: str) -> dict[str, Any]:
     """A row of ``myTrades``."""
     return {
         "symbol": fill.symbol,
         "id": fill.trade_id,
         "orderId": fill.order_id,
-        "orderListId": -1,
+        "orderListId": _list_id(listed),
         "price": fill.last_px,
         "qty": fill.last_qty,
         "quoteQty": plain(amount(fill.last_px, fill.last_qty)),
@@ -272,15 +357,68 @@ def own_trade(fill: AnyReport, quote: str) -> dict[str, Any]:
     }
 
 
+# --- lists ---------------------------------------------------------------------------------
+
+
+def order_list(listed: OrderList) -> dict[str, Any]:
+    """The answer to a query of a list."""
+    legs = listed.legs
+    return {
+        "orderListId": listed.id,
+        "contingencyType": "OCO",
+        "listStatusType": "EXEC_STARTED" if listed.is_open else "ALL_DONE",
+        "listOrderStatus": "EXECUTING" if listed.is_open else "ALL_DONE",
+        "listClientOrderId": listed.name,
+        "transactionTime": milliseconds(max(leg.exchange_time for leg in legs)),
+        "symbol": listed.stop.symbol,
+        "orders": [{"symbol": leg.symbol, "orderId": leg.order_id, "clientOrderId": _client_id(leg)} for leg in legs],
+    }
+
+
+def with_reports(listed: OrderList, orders: Iterable[dict[str, Any]]) -> dict[str, Any]:
+    """A list with the answers about its orders."""
+    return order_list(listed) | {"orderReports": [order | {"orderListId": listed.id} for order in orders]}
+
+
+# --- events --------------------------------------------------------------------------------
+
+
+def list_status(report: AnyReport, listed: OrderList, now_ms: int) -> dict[str, Any] | None:
+    """The event of the user data stream if a report begins or ends its list, or renames an order of it."""
+    if report.exec_type == ACCEPTED and report.order_id == listed.id:
+        kind = "EXEC_STARTED"
+    elif not is_open(report) and listed.ended_before(report):
+        kind = "ALL_DONE"
+    elif report.exec_type == AMENDED and report.cl_ord_id != report.orig_cl_ord_id:
+        kind = "UPDATED"
+    else:
+        return None
+    return {
+        "e": "listStatus",
+        "E": now_ms,
+        "s": report.symbol,
+        "g": listed.id,
+        "c": "OCO",
+        "l": kind,
+        "L": "ALL_DONE" if kind == "ALL_DONE" else "EXECUTING",
+        "r": "NONE",
+        "C": listed.name,
+        "T": milliseconds(report.exchange_time),
+        "O": [{"s": leg.symbol, "i": leg.order_id, "c": _client_id(leg)} for leg in listed.legs],
+    }
+
+
 def _execution(report: AnyReport, status: str) -> str:
     if report.reason == "SELF_TRADE_PREVENTED":
         return "TRADE_PREVENTION"
     return status if status == "EXPIRED" else _EXECUTIONS.get(report.exec_type, "NEW")
 
 
-def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, Any]:
+def execution_report(report: AnyReport, listed: OrderList | None, quote: str, now_ms: int) -> dict[str, Any]:
     """The event of the user data stream for a report."""
-    status, entry_ms = _status(report), milliseconds(report.entry_time)
+    status = _status(report, listed)
+    execution = _execution(report, status)
+    named = _earlier_client_id(report) if report.exec_type == AMENDED else _client_id(report)
     return {
         "e": "executionReport",
         "E": now_ms,
@@ -293,11 +431,11 @@ def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, An
         "p": report.price or "0",
         "P": _stop_price(report) or "0",
         "F": report.display_quantity or "0",
-        "g": -1,
-        "C": "",
-        "x": _execution(report, status),
+        "g": _list_id(listed),
+        "C": named if execution in ("CANCELED", "REPLACED") else "",
+        "x": execution,
         "X": status,
-        "r": report.reason or "NONE",
+        "r": "NONE",
         "i": report.order_id,
         "l": report.last_qty or "0",
         "z": report.cum_qty or "0",
@@ -306,14 +444,15 @@ def execution_report(report: AnyReport, quote: str, now_ms: int) -> dict[str, An
         "N": _fee_asset(report, quote) if report.trade_id else None,
         "T": milliseconds(report.exchange_time),
         "t": report.trade_id or -1,
-        "I": report.index,
+        "I": _execution_id(report),
         "w": status in _OPEN and not report.waiting,
         "m": _is_maker(report),
         "M": False,
-        "O": entry_ms,
+        "O": milliseconds(report.entry_time),
         "Z": _paid(report),
         "Y": plain(amount(report.last_px, report.last_qty)) if report.last_qty else "0",
         "Q": "0",
-        "W": entry_ms,
         "V": _SELF_TRADES[report.self_trade],
+        **({} if report.waiting else {"W": _working_time(report)}),
+        **{_LETTERS[name]: value for name, value in _terms(report, status).items() if name in _LETTERS},
     }

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from collections.abc import Mapping
+from decimal import Decimal
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import ApiError, missing, not_allowed, wrong
+from matchengine.gateways.web.api_errors import ApiError, missing, not_allowed, unsupported, wrong
+from matchengine.gateways.web.numbers import plain
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -27,21 +31,36 @@ SELF_TRADES: Final = {
     "EXPIRE_BOTH": pb.SELF_TRADE_CANCEL_BOTH,
     "DECREMENT": pb.SELF_TRADE_DECREMENT,
 }
-_PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET, "MIDPOINT_PEG": pb.PEG_MIDPOINT}
-_BOOLEANS: Final = {"true": True, "false": False}
-#: Parameters that both orders of a pair share, and those that each has behind ``above`` or ``below``.
-_OF_BOTH: Final = ("symbol", "side", "quantity", "selfTradePreventionMode")
-_OF_EACH: Final = {
-    "Type": "type",
-    "ClientOrderId": "newClientOrderId",
-    "Price": "price",
-    "StopPrice": "stopPrice",
-    "TrailingDelta": "trailingDelta",
-    "TrailingAmount": "trailingAmount",
-    "IcebergQty": "icebergQty",
-    "TimeInForce": "timeInForce",
-    "GoodTillDate": "goodTillDate",
+PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET, "MIDPOINT_PEG": pb.PEG_MIDPOINT}
+_RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
+#: The ``ord_status`` that an order has to have.
+_RESTRICTIONS: Final = {"ONLY_NEW": "0", "ONLY_PARTIALLY_FILLED": "1"}
+#: Binance's terms of an order that the exchange lacks, each with the remedy.
+_UNSUPPORTED: Final = {
+    **dict.fromkeys(("strategyId", "strategyType"), "cannot be kept; put it into the client order id"),
+    **dict.fromkeys(("pegOffsetValue", "pegOffsetType"), "counts price levels; send a distance as pegOffsetAmount"),
 }
+#: Parameters that both legs of a list share, and those that each has behind ``above`` or ``below``.
+_OF_BOTH: Final = {name: name for name in ("symbol", "side", "quantity", "selfTradePreventionMode")}
+_OF_EACH: Final = {
+    "ClientOrderId": "newClientOrderId",
+    **{
+        name[0].upper() + name[1:]: name
+        for name in (
+            *("price", "stopPrice", "trailingDelta", "trailingAmount", "icebergQty", "timeInForce", "goodTillDate"),
+            *("pegPriceType", *_UNSUPPORTED),
+        )
+    },
+}
+#: In ``order/oco``, each leg has these behind ``stop`` or ``limit``, and the stop order has the others.
+_OLD_OF_EACH: Final = ("ClientOrderId", "IcebergQty", "StrategyId", "StrategyType")
+_OLD_OF_STOP: Final = {
+    "stopPrice": "stopPrice",
+    "trailingDelta": "trailingDelta",
+    "stopLimitPrice": "price",
+    "stopLimitTimeInForce": "timeInForce",
+}
+_STOP_LOSSES: Final = ("STOP_LOSS", "STOP_LOSS_LIMIT")
 
 
 class Kind(NamedTuple):
@@ -66,12 +85,17 @@ _KINDS["TAKE_PROFIT_LIMIT"] = _KINDS["STOP_LOSS_LIMIT"]._replace(takes_profit=Tr
 ORDER_TYPES: Final = tuple(_KINDS)
 
 
+# --- new orders ----------------------------------------------------------------------------
+
+
 def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
+    if name := next(filter(parameters.has, _UNSUPPORTED), ""):
+        raise unsupported(wrong(name, parameters.text(name), _UNSUPPORTED[name]))
     kind = parameters.choice("type", _KINDS, ApiError(-1116, "Invalid orderType."))
     order = pb.NewOrder(
         symbol=parameters.text("symbol"),
-        side=parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side.")),
+        side=_side(parameters),
         ord_type=kind.ord_type,
         text_id=parameters.optional("newClientOrderId") or drawn_id,
         post_only=parameters.text("type") == "LIMIT_MAKER",
@@ -83,9 +107,12 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     _set_price(order, kind, parameters)
     _set_stop(order, kind, parameters)
     if parameters.has("selfTradePreventionMode"):
-        error = ApiError(-1130, "Data sent for parameter 'selfTradePreventionMode' is not valid.")
-        order.self_trade = parameters.choice("selfTradePreventionMode", SELF_TRADES, error)
+        order.self_trade = parameters.choice("selfTradePreventionMode", SELF_TRADES)
     return order
+
+
+def _side(parameters: Parameters) -> pb.Side:
+    return parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side."))
 
 
 def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
@@ -129,11 +156,9 @@ def _not_for_type(name: str, parameters: Parameters) -> ApiError:
 
 
 def _set_peg(order: pb.NewOrder, parameters: Parameters) -> None:
-    order.peg = parameters.choice("pegPriceType", _PEGS, ApiError(-1130, "Invalid pegPriceType."))
-    # Not Binance's pegOffsetValue, which counts the levels of the book.
+    order.peg = parameters.choice("pegPriceType", PEGS, ApiError(-1210, "Invalid pegPriceType."))
     order.peg_offset = parameters.optional("pegOffsetAmount")
-    if parameters.has("pegFloating"):
-        order.floating = parameters.choice("pegFloating", _BOOLEANS, missing("pegFloating"))
+    order.floating = parameters.flag("pegFloating")
 
 
 def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
@@ -155,27 +180,107 @@ def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
         order.trail = f"{points // 100}.{points % 100:02}%"
 
 
-def pair(parameters: Parameters) -> tuple[Parameters, Parameters]:
-    """The limit order and the stop order of ``orderList/oco``, each with the parameters of a single order."""
-    is_sale = parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side.")) == pb.SIDE_SELL
-    limit_at, stop_at = ("above", "below") if is_sale else ("below", "above")
-    limit = _part(parameters, limit_at, ("LIMIT_MAKER",))
-    stop = _part(parameters, stop_at, ("STOP_LOSS", "STOP_LOSS_LIMIT"))
-    price = parameters.decimal(f"{limit_at}Price")
-    if stop.has("stopPrice"):
-        stop_price = parameters.decimal(f"{stop_at}StopPrice")
-        if stop_price >= price if is_sale else stop_price <= price:
-            detail = f"{stop_at}StopPrice {stop_price:f} is not {stop_at} {limit_at}Price {price:f}"
-            raise ApiError(-2010, "The relationship of the prices for the orders is not correct.", detail=detail)
-    return limit, stop
+def response_type(parameters: Parameters, default: str = "") -> str:
+    """``ACK``, ``RESULT`` or ``FULL``; without a ``default``, that depends on the type of the order."""
+    if parameters.has("newOrderRespType"):
+        return parameters.choice("newOrderRespType", _RESPONSE_TYPES)
+    return default or ("FULL" if parameters.text("type") in ("LIMIT", "MARKET") else "ACK")
 
 
-def _part(parameters: Parameters, place: str, types: tuple[str, ...]) -> Parameters:
-    kind = parameters.text(f"{place}Type")
-    if kind not in types:
-        raise ApiError(-1116, f"Invalid orderType: {place}Type {kind[:40]!r} is not {' or '.join(types)}.")
-    names = {name: name for name in _OF_BOTH} | {place + ending: name for ending, name in _OF_EACH.items()}
-    return Parameters({name: parameters.text(sent) for sent, name in names.items() if parameters.has(sent)})
+def is_reached(order: pb.NewOrder, last_price: str) -> bool:
+    """Whether the last trade has reached the stop price of an order whose numbers are valid."""
+    stop_price = order.stop_price or order.activation_price
+    if not (stop_price and last_price):
+        return False
+    waits_for_rise = (order.side == pb.SIDE_BUY) != bool(order.take_profit or order.activation_price)
+    return Decimal(last_price) >= Decimal(stop_price) if waits_for_rise else Decimal(last_price) <= Decimal(stop_price)
+
+
+# --- order lists ---------------------------------------------------------------------------
+
+
+def legs(parameters: Parameters) -> tuple[Parameters, Parameters]:
+    """The stop order and the limit order of ``orderList/oco``, each with the parameters of a single order."""
+    is_sale = _side(parameters) == pb.SIDE_SELL
+    stop_at, limit_at = ("below", "above") if is_sale else ("above", "below")
+    stop_type, limit_type = parameters.text(f"{stop_at}Type"), parameters.text(f"{limit_at}Type")
+    if stop_type == limit_type == "LIMIT_MAKER":
+        raise ApiError(-1168, "At least one OCO order must be contingent.")
+    if stop_type == "LIMIT_MAKER":
+        code, side = (-1166, "sell") if is_sale else (-1165, "buy")
+        raise ApiError(code, f"A limit order in a {side} OCO must be {limit_at}.")
+    if stop_type not in _STOP_LOSSES or limit_type != "LIMIT_MAKER":
+        rule = f"{limit_at}Type has to be LIMIT_MAKER, and {stop_at}Type {' or '.join(_STOP_LOSSES)}"
+        raise ApiError(-1158, "Order type not supported in OCO.", detail=rule)
+    stop, limit = ({place + ending: name for ending, name in _OF_EACH.items()} for place in (stop_at, limit_at))
+    return _leg(parameters, stop_type, stop), _leg(parameters, limit_type, limit)
+
+
+def legs_in_old_form(parameters: Parameters) -> tuple[Parameters, Parameters]:
+    """The same of ``order/oco``."""
+    stop, limit = ({leg + ending: _OF_EACH[ending] for ending in _OLD_OF_EACH} for leg in ("stop", "limit"))
+    return (
+        _leg(parameters, "STOP_LOSS_LIMIT" if parameters.has("stopLimitPrice") else "STOP_LOSS", stop | _OLD_OF_STOP),
+        _leg(parameters, "LIMIT_MAKER", limit | {"price": "price"}),
+    )
+
+
+def _leg(parameters: Parameters, kind: str, names: Mapping[str, str]) -> Parameters:
+    """``names`` has the name that each parameter of the leg has in a single order."""
+    values = {name: parameters.text(sent) for sent, name in {**_OF_BOTH, **names}.items() if parameters.has(sent)}
+    return Parameters({"type": kind, **values})
+
+
+def fault_of_prices(stop: pb.NewOrder, limit: pb.NewOrder, last_price: str) -> str:
+    """Why the last price is not between the prices of two legs whose numbers are valid, or ``""``."""
+    named = {"the stop price": stop.stop_price, "the last price": last_price, "the limit price": limit.price}
+    rising = [(name, price) for name, price in named.items() if price][:: 1 if stop.side == pb.SIDE_SELL else -1]
+    for (low_name, low), (high_name, high) in pairwise(rising):
+        if Decimal(low) >= Decimal(high):
+            return f"{low_name} {low} is not below {high_name} {high}"
+    return ""
+
+
+# --- orders that exist ---------------------------------------------------------------------
+
+
+class Target(NamedTuple):
+    """The order or the list that a request names, by its id, its client id or both.  ``symbol`` is empty for any."""
+
+    symbol: str
+    number: int
+    client_id: str
+
+    def __str__(self) -> str:
+        return f"id {self.number}" if self.number else f"client order id {self.client_id[:40]!r}"
+
+    def not_there(self, error: tuple[int, str], what: str) -> ApiError:
+        """The error if it is not ``what`` it has to be."""
+        market = self.symbol and f" in {self.symbol[:40]!r}"
+        return ApiError(*error, detail=f"{self} is not that of {what} of this account{market}")
+
+    def other_name(self) -> ApiError:
+        """The error if its two ids do not belong together."""
+        detail = wrong("client order id", self.client_id, f"is not that of order {self.number}")
+        return ApiError(-2039, "Client order ID is not correct for this order ID.", detail=detail)
+
+
+def target(
+    parameters: Parameters, number: str = "orderId", client_id: str = "origClientOrderId", *, has_symbol: bool = True
+) -> Target:
+    """What a request names by the parameters ``number`` and ``client_id``."""
+    symbol = parameters.text("symbol") if has_symbol else ""
+    named = Target(symbol, parameters.number(number, 0), parameters.optional(client_id))
+    if not (named.number or named.client_id):
+        raise ApiError(-1102, f"Param '{client_id}' or '{number}' must be sent, but both were empty/null!")
+    return named
+
+
+def cancel_restriction(parameters: Parameters) -> str:
+    """The ``ord_status`` that an order needs to be cancelled, or ``""`` for any."""
+    if not parameters.has("cancelRestrictions"):
+        return ""
+    return parameters.choice("cancelRestrictions", _RESTRICTIONS, ApiError(-1145, "Invalid cancelRestrictions"))
 
 
 def cancel(order: pb.OrderResponse) -> pb.CancelOrder:
@@ -183,8 +288,20 @@ def cancel(order: pb.OrderResponse) -> pb.CancelOrder:
     return pb.CancelOrder(orig_cl_ord_id=0 if order.text_id else order.cl_ord_id, orig_text_id=order.text_id)
 
 
-def new_quantity(order: pb.OrderResponse, quantity: str) -> pb.ReplaceOrder:
-    """Change the total quantity of an order that has been found."""
+def new_terms(parameters: Parameters) -> dict[str, str]:
+    """What is to change of an order, for :func:`amendment`."""
+    fields = {"price": "price", "quantity": "quantity", "stopPrice": "stop_price"}
+    if terms := {field: plain(parameters.decimal(name)) for name, field in fields.items() if parameters.has(name)}:
+        return terms
+    raise ApiError(-1102, "Param 'price', 'quantity' or 'stopPrice' must be sent, but all were empty/null!")
+
+
+def amendment(order: pb.OrderResponse, **terms: Any) -> pb.ReplaceOrder:
+    """Change some fields of an order that has been found.  It would not inherit post-only and its prevention."""
     return pb.ReplaceOrder(
-        orig_cl_ord_id=0 if order.text_id else order.cl_ord_id, orig_text_id=order.text_id, quantity=quantity
+        orig_cl_ord_id=0 if order.text_id else order.cl_ord_id,
+        orig_text_id=order.text_id,
+        post_only=order.last_report.post_only,
+        self_trade=order.last_report.self_trade,
+        **terms,
     )

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
@@ -22,26 +23,39 @@ def first_id(parameters: Parameters, name: str) -> int:
     return max(parameters.number(name), 1) if parameters.has(name) else 0
 
 
+def period(parameters: Parameters) -> tuple[int | None, int | None]:
+    """The nanoseconds from which on and before which rows are wanted, or None for a bound that is missing."""
+    since = parameters.time_ns("startTime") if parameters.has("startTime") else None
+    if not parameters.has("endTime"):
+        return since, None
+    # Rows have milliseconds, so the end includes all of its own.
+    return since, max((milliseconds(parameters.time_ns("endTime")) + 1) * NS_IN_MS, since or 0)
+
+
+@asynccontextmanager
+async def in_time() -> AsyncIterator[None]:
+    """Bounds the time of many reads; ApiError when it is over."""
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            yield
+    except TimeoutError:
+        raise ApiError(*TIMEOUT) from None
+
+
 async def read_rows(
     query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], parameters: Parameters, first: int
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
-    limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
-    since = parameters.time_ns("startTime") if parameters.has("startTime") else None
-    # Rows have milliseconds, so the end includes all of its own.
-    until = (milliseconds(parameters.time_ns("endTime")) + 1) * NS_IN_MS if parameters.has("endTime") else None
-    if since is not None and until is not None and since >= until:
+    limit, (since, until) = parameters.limit(DEFAULT_ROWS, MOST_ROWS), period(parameters)
+    if since is not None and since == until:
         return []
     rows: list[T] = []
     after, is_newest = b"", since is None and not first
-    try:
-        async with asyncio.timeout(TIMEOUT_S):
-            # A node may end a page early, and clients take a short list for the last one.
-            while True:
-                page = await query(since=since, until=until, limit=limit - len(rows), after=after, newest=is_newest)
-                rows += rows_of(page)
-                if is_newest or not page.more or len(rows) >= limit:
-                    return rows
-                after = page.next
-    except TimeoutError:
-        raise ApiError(*TIMEOUT) from None
+    async with in_time():
+        # A node may end a page early, and clients take a short list for the last one.
+        while True:
+            page = await query(since=since, until=until, limit=limit - len(rows), after=after, newest=is_newest)
+            rows += rows_of(page)
+            if is_newest or not page.more or len(rows) >= limit:
+                return rows
+            after = page.next

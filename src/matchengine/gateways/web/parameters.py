@@ -95,10 +95,11 @@ class Parameters:
         """The number of results that is wanted; a number above the highest one counts as that, as at Binance."""
         return min(self.number("limit", default, low=1), high)
 
-    def choice(self, name: str, choices: Mapping[str, T], error: ApiError) -> T:
-        """The value that ``choices`` has for the text; raises ``error`` for any other text."""
+    def choice(self, name: str, choices: Mapping[str, T], error: ApiError | None = None) -> T:
+        """The value that ``choices`` has for the text; raises ``error``, by default -1130, for any other text."""
         text = self.text(name)
         if text not in choices:
+            error = error or ApiError(-1130, f"Data sent for parameter '{name}' is not valid.")
             raise ApiError(error.code, error.text, detail=wrong(name, text, f"is not one of {', '.join(choices)}"))
         return choices[text]
 

@@ -1,0 +1,124 @@
+"""Methods that read an account: its orders, its fills and its balances."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from functools import partial
+from itertools import pairwise
+from typing import Any
+
+from matchengine.gateways.web import commissions
+from matchengine.gateways.web import order_answers as answers
+from matchengine.gateways.web import order_requests as requests
+from matchengine.gateways.web.api_errors import NO_SUCH_ORDER
+from matchengine.gateways.web.balances import read_balances
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.market_feeds import now_ms
+from matchengine.gateways.web.order_commands import find
+from matchengine.gateways.web.order_lists import read_lists, read_open_lists
+from matchengine.gateways.web.order_requests import Target
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.reader import ExchangeReader
+
+
+async def _known_order(reader: ExchangeReader, target: Target) -> pb.OrderResponse:
+    found = await find(reader, target)
+    if found.order_id and target.client_id in ("", client_id(found)):
+        return found
+    if found.order_id and target.number:
+        raise target.other_name()
+    # From the first nanosecond on, nothing is missing.
+    if not found.order_id and found.known_since > 1:
+        raise no_longer_kept(str(target), found.known_since)
+    raise target.not_there(NO_SUCH_ORDER, "a known order")
+
+
+async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """An order, open or not."""
+    reader = gateway.reader_of(call)
+    found = await _known_order(reader, requests.target(call.parameters))
+    lists = await (read_open_lists(reader, [found]) if found.found else read_lists(reader, [report_of(found)]))
+    return answers.queried(report_of(found), lists.get(found.order_id), found.stop_price)
+
+
+async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The open orders of the account, in one market or in all."""
+    symbol, reader = call.parameters.optional("symbol"), gateway.reader_of(call)
+    if symbol:
+        await gateway.market(symbol)
+    orders = [found for found in await reader.open_orders() if symbol in ("", found.symbol)]
+    lists = await read_open_lists(reader, orders)
+    return [answers.queried(report_of(found), lists.get(found.order_id), found.stop_price) for found in orders]
+
+
+async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The orders of the account in a market, from an id or a time on, or the latest."""
+    parameters, reader = call.parameters, gateway.reader_of(call)
+    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "orderId")
+    query = partial(reader.past_orders, symbol=symbol, first_order_id=first)
+    orders = await read_rows(query, lambda page: page.reports, parameters, first)
+    # Only the last one can be a stop whose list ends behind these rows.
+    lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
+    return [answers.queried(order, lists.get(order.order_id)) for order in orders]
+
+
+async def amendments(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The changes of an order's quantity that the account has asked for, the oldest first."""
+    parameters, reader = call.parameters, gateway.reader_of(call)
+    target = Target(parameters.text("symbol"), parameters.number("orderId", low=1), "")
+    first, limit = parameters.number("fromExecutionId", 0), parameters.limit(DEFAULT_ROWS, MOST_ROWS)
+    await _known_order(reader, target)
+    async with in_time():
+        pages = reader.pages(reader.past_reports, order_id=target.number)
+        reports = [report async for page in pages for report in page.reports]
+    return [
+        answers.amendment(before, after)
+        for before, after in pairwise(reports)
+        if after.exec_type == answers.AMENDED and after.order_qty != before.order_qty and after.sequence >= first
+    ][:limit]
+
+
+async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The fills of the account in a market, from an id or a time on, or the latest."""
+    parameters = call.parameters
+    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
+    reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0, low=1)
+    query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
+    fills = await read_rows(query, lambda page: page.reports, parameters, first)
+    async with in_time():
+        lists = await read_lists(reader, fills)
+    return [answers.own_trade(fill, lists.get(fill.order_id), gateway.settings.quote) for fill in fills]
+
+
+async def commission(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """The fee rates of a market; every account has the same."""
+    reader, market = gateway.reader_of(call), await gateway.market(call.parameters.text("symbol"))
+    await reader.last_report()  # refused if the account is not granted
+    return commissions.of_market(await reader.instrument_status(market.symbol))
+
+
+async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """The account with its balances."""
+    reader = gateway.reader_of(call)
+    found = await reader.account_status()
+    rows = await read_balances(reader, found.positions, gateway.settings.quote)
+    if call.parameters.flag("omitZeroBalances"):
+        rows = [row for row in rows if Decimal(row["free"]) or Decimal(row["locked"])]
+    return {
+        **commissions.of_account(await gateway.recent_statuses()),
+        "canTrade": not found.limits.blocked,
+        "canWithdraw": False,
+        "canDeposit": False,
+        "brokered": False,
+        "requireSelfTradePrevention": False,
+        "preventSor": False,
+        "accountType": "SPOT",
+        "updateTime": now_ms(),
+        "balances": rows,
+        "permissions": ["SPOT"],
+        "uid": call.account,
+    }

@@ -1,0 +1,173 @@
+"""Methods for order lists, which :mod:`.order_lists` describes.  The rules of :mod:`.order_commands` hold here."""
+
+from __future__ import annotations
+
+from collections import deque
+from contextlib import aclosing
+from decimal import Decimal
+from typing import Any, Final
+
+from matchengine.gateways.web import order_answers as answers
+from matchengine.gateways.web import order_requests as requests
+from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError, rejection
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.order_answers import ACCEPTED, OrderList
+from matchengine.gateways.web.order_commands import (
+    REJECTED,
+    execute,
+    filter_failure,
+    find,
+    read_market,
+    result_or_error,
+    send,
+    why,
+)
+from matchengine.gateways.web.order_lists import read_lists, read_open_lists
+from matchengine.gateways.web.order_methods import canceled, placed, send_cancel
+from matchengine.gateways.web.order_requests import Target
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.feeds import oco_leg_number
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.reader import ExchangeReader
+
+#: A request with one of these can be told from an equal one.
+_CLIENT_IDS: Final = tuple(f"{owner}ClientOrderId" for owner in ("list", "above", "below", "limit", "stop"))
+_BAD_PRICES: Final = (-2010, "The relationship of the prices for the orders is not correct.")
+
+
+# --- new lists -----------------------------------------------------------------------------
+
+
+async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """A stop order and a limit order, of which one cancels the other."""
+    return await _place(gateway, call, requests.legs(call.parameters))
+
+
+async def place_in_old_form(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """The same with the parameters of ``order/oco``."""
+    return await _place(gateway, call, requests.legs_in_old_form(call.parameters))
+
+
+async def _place(gateway: WebGateway, call: Call, legs: tuple[Parameters, Parameters]) -> dict[str, Any]:
+    call = call if any(map(call.parameters.has, _CLIENT_IDS)) else call.as_new()
+    stop, limit = sent = [requests.new_order(leg, call.client_id(leg.text("type"))) for leg in legs]
+    for leg in legs:
+        leg.require_all_read()
+    name = call.parameters.optional("listClientOrderId") or stop.text_id
+    response_type = requests.response_type(call.parameters, "FULL")
+    answer = await _send_legs(gateway, call, name, stop, limit)
+    starts = [place for place, report in enumerate(answer.reports) if report.exec_type == ACCEPTED]
+    orders = [
+        answers.as_sent(request, answer.reports[start:], answer.exchange_time)
+        for request, start in zip(sent, starts, strict=True)
+    ]
+    bodies = [await placed(gateway, call, answer, order, response_type) for order in orders]
+    return answers.with_reports(OrderList(name, *orders), bodies)
+
+
+async def _send_legs(
+    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
+) -> pb.SubmitResponse:
+    """The answer if both orders are accepted; otherwise ApiError, after what was accepted has been cancelled."""
+    commands = [call.command(new_order=order) for order in (stop, limit)]
+    # The stop comes under the name of the list, so that the journal keeps that, and gets its own in the same batch.
+    commands[0].new_order.text_id, commands[1].new_order.partner = name, oco_leg_number(name)
+    if name != stop.text_id:
+        renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
+        commands.append(call.command(symbol=stop.symbol, replace=renaming))
+    refusal = await _refusal(gateway.reader_of(call), name, stop, limit)
+    answer = await send(gateway, call, "pair", [] if refusal else commands)
+    if not answer.reports:
+        raise refusal or ApiError(*_BAD_PRICES)
+    rejected = next((report for report in answer.reports if report.exec_type in REJECTED), None)
+    if rejected is None:
+        return answer
+    if (first := answer.reports[0]).exec_type == ACCEPTED:
+        await _take_back(gateway, call, first, rejected.reason)
+    raise await why(gateway, call, commands[rejected.command], rejected)
+
+
+async def _refusal(reader: ExchangeReader, name: str, stop: pb.NewOrder, limit: pb.NewOrder) -> ApiError | None:
+    market = await read_market(reader, stop.symbol)
+    if isinstance(market, ApiError):
+        return market
+    if failure := filter_failure(stop, market) or filter_failure(limit, market):
+        return failure
+    if detail := requests.fault_of_prices(stop, limit, market.last_price):
+        return ApiError(*_BAD_PRICES, detail=detail)
+    # The limit order would become the partner of an open order with this name.
+    older = await reader.order(cl_ord_id=name)
+    namesake = await _list_of(reader, older, Target("", 0, name)) if name != stop.text_id else None
+    if (older.found and client_id(older) == name) or (namesake and namesake.is_open):
+        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open order or list")
+    return None
+
+
+async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
+    """Cancel an order whose list was rejected for ``reason``; ApiError if it has traded, or may still be open."""
+    outcome = await result_or_error(send_cancel(gateway, call, Target(accepted.symbol, accepted.order_id, "")))
+    if isinstance(outcome, ApiError) or Decimal(outcome.reports[0].cum_qty):
+        text = f"Order list partially failed: {reason}. Order {accepted.order_id} has traded, or may still be open."
+        raise ApiError(-2021, text, 409, {"orderId": accepted.order_id})
+
+
+# --- lists that exist ----------------------------------------------------------------------
+
+
+async def _list_of(reader: ExchangeReader, stop: pb.OrderResponse, target: Target) -> OrderList | None:
+    """The list that ``target`` names, if it begins with an order that was found."""
+    listed = (await read_lists(reader, [report_of(stop)])).get(stop.order_id)
+    return listed if listed and listed.id == stop.order_id and target.client_id in ("", listed.name) else None
+
+
+async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """Cancel what is open of a list."""
+    target, reader = requests.target(call.parameters, "orderListId", "listClientOrderId"), gateway.reader_of(call)
+    name = call.parameters.optional("newClientOrderId")
+    listed = await _list_of(reader, await find(reader, target), target)
+    if listed and listed.is_open:
+        leg = next(filter(answers.is_open, listed.legs))
+        answer = await send_cancel(gateway, call, Target(target.symbol, leg.order_id, ""))
+    else:
+        answer = await execute(gateway, call, "cancel", target.not_there(UNKNOWN_ORDER, "an open order list"))
+    return await canceled(gateway, call, answer, name)
+
+
+async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """A list, open or not."""
+    target, reader = requests.target(call.parameters, "orderListId", has_symbol=False), gateway.reader_of(call)
+    found = await find(reader, target)
+    if listed := await _list_of(reader, found, target):
+        return answers.order_list(listed)
+    # From the first nanosecond on, nothing is missing.
+    if not found.order_id and found.known_since > 1:
+        raise no_longer_kept(str(target), found.known_since)
+    raise target.not_there(NO_SUCH_ORDER, "a known order list")
+
+
+async def open_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The lists of the account that have an open order."""
+    reader = gateway.reader_of(call)
+    lists = await read_open_lists(reader, await reader.open_orders())
+    return [answers.order_list(listed) for order_id, listed in lists.items() if order_id == listed.id]
+
+
+async def all_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
+    """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
+    reader, parameters = gateway.reader_of(call), call.parameters
+    first, (since, until) = first_id(parameters, "fromId"), period(parameters)
+    seconds: deque[pb.Report] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MOST_ROWS))
+    has_beginning = bool(first) or since is not None
+    # The second leg tells that there is a list.
+    query = reader.pages(reader.past_orders, first_order_id=first and first + 1, since=since, until=until)
+    async with in_time(), aclosing(query) as pages:
+        async for order in (order async for page in pages for order in page.reports if order.partner):
+            seconds.append(order)
+            if has_beginning and len(seconds) == seconds.maxlen:
+                break
+        lists = await read_lists(reader, seconds)
+    return [answers.order_list(listed) for order_id, listed in lists.items() if order_id == listed.id]
