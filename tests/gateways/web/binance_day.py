@@ -104,7 +104,7 @@ async def main(base: str, key: str, secret: str) -> None:
                 cache = await book.recv()
                 while (cache.get_bids(), cache.get_asks()) != ([[59000, 0.5], [100, 0.1]], []):
                     cache = await book.recv()
-                while (top := await best.recv())["a"] != "0" or top["b"] != "59000.0":
+                while float((top := await best.recv())["a"]) or top["b"] != "59000.0":
                     pass
                 await next_of(user, "executionReport", lambda event: event["x"] == "CANCELED")
     finally:
