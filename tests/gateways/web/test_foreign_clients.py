@@ -32,21 +32,21 @@ async def begin(script, gateway, account):
 
 
 async def buy_as_the_page_shows(cluster, gateway):
-    """Each program of docs/web.md prints its fill."""
+    """The program of docs/web.md prints its fill."""
     async with ExchangeClient(cluster.addresses, account=9) as seller:
-        await seller.new_order("ACME", SELL, "100", "100.05", cl_ord_id=1)
-    for account, block in enumerate(run_by(__file__, "docs/web.md"), 1):
-        key = gateway.key(account)
-        program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
-        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
-        printed, _ = await process.communicate()
-        assert printed.count(b"'price': '100.05', 'qty': '10'") == 1, printed
+        await seller.new_order("BTCUSDT", SELL, "1", "60000", cl_ord_id=1)
+    key, (block,) = gateway.key(1), run_by(__file__, "docs/web.md")
+    program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
+    process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
+    printed, _ = await process.communicate()
+    assert printed.count(b"'price': '60000.00', 'qty': '0.01000'") == 1, printed
 
 
 async def trade(directory):
     async with running_market(directory) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         async with ExchangeClient(cluster.addresses, account=10) as seller:
             await list_funded_market(seller)
+            await seller.add_instrument("BTCUSDT", "0.01", "0.00001")
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]
         calls = [await day.stdout.readline() for day in days]
         if calls == [b"kill the leader\n"] * len(days):

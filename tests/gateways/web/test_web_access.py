@@ -149,9 +149,9 @@ def choose_markets(address):
 
 
 async def refuse_addresses(address):
-    for query, code in (("timeUnit=MICROSECOND", -1020), ("responseFormat=sbe", -1104)):
+    for path, code in (("ws?timeUnit=MICROSECOND", -1020), ("ws-api/v3?responseFormat=sbe", -1104), ("none", -1020)):
         with pytest.raises(InvalidStatus) as caught:
-            await connect(f"ws://{address}/ws-api/v3?{query}")
+            await connect(f"ws://{address}/{path}")
         assert json.loads(caught.value.response.body)["code"] == code
     async with connect(f"ws://{address}/stream?streams=a@b@depth5") as streams:
         assert json.loads(await streams.recv())["stream"] == "a@b@depth5"

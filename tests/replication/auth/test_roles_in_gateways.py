@@ -93,7 +93,7 @@ PUBLIC = {
 #: These take no key, so they know no account.
 WITHOUT_KEYS = {
     *("/", "/page/{name:path}", "/cluster", "/fapi/v1/exchangeInfo", "/dapi/v1/exchangeInfo"),
-    "/sapi/v1/spot/delist-schedule",
+    *("/sapi/v1/spot/delist-schedule", "/{path:path}"),
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}"),
     *(f"/sapi/v1/{path}" for path in ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")),
 }

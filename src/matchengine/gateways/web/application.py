@@ -129,6 +129,9 @@ def _streams(gateway: WebGateway) -> list[BaseRoute]:
     def nodes(socket: WebSocket, _options: Parameters) -> WebConnection:
         return ClusterStream(socket, gateway.backlog, gateway.cluster)
 
+    def no_such_path(socket: WebSocket, _options: Parameters) -> WebConnection:
+        raise unsupported(f"there is no WebSocket at {socket.url.path[:100]}", HTTPStatus.NOT_FOUND)
+
     def route(path: str, connection_of: Callable[[WebSocket, Parameters], WebConnection]) -> WebSocketRoute:
         async def serve(socket: WebSocket) -> None:
             try:
@@ -152,6 +155,7 @@ def _streams(gateway: WebGateway) -> list[BaseRoute]:
         route("/stream", combined),
         route("/ws-api/v3", requests),
         route("/cluster", nodes),
+        route("/{path:path}", no_such_path),
     ]
 
 
