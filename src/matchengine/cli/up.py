@@ -58,14 +58,18 @@ def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_jso
     except ModuleNotFoundError as error:
         raise missing_package(error, "web") from error
 
+    is_open = False
+
     def tell(event: VenueEvent) -> None:
-        if event.event == "starting":
+        if not is_open:  # programs take the first line of stdout for the welcome
             complain(event.text)
         else:
             print(json_line(event) if as_json else printable(event.text), flush=True)
 
     async def serve() -> None:
+        nonlocal is_open
         async with open_venue(file, tell) as venue:
+            is_open = True
             print(welcome(venue), flush=True)
             await venue.wait()
 

@@ -102,13 +102,10 @@ def test_the_makers_notice_a_stranger_although_their_prices_stay():
 def test_a_jump_leaves_no_trade_in_the_gap():
     engine, agents = exchange(), Agents(SETTINGS, 1, PRICE)
     for turn in range(20):
-        batch = agents.turn()
-        if turn == 10:
-            agents.jump(0.8)  # while an answer is on its way
-        answer = engine.execute(batch, 0)
+        answer = engine.execute(agents.turn(jump=0.8 if turn == 10 else 1), 0)
         traded = [each.last_px for each in unpack_answer(answer) if each.last_qty]
         agents.take(answer)
-        assert traded == pytest.approx([PRICE * (0.8 if turn > 10 else 1)] * len(traded), rel=0.01)
+        assert traded == pytest.approx([PRICE * (0.8 if turn >= 10 else 1)] * len(traded), rel=0.01)
     assert agents.last == pytest.approx(0.8 * PRICE, rel=0.01)
 
 

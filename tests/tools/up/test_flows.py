@@ -97,7 +97,7 @@ async def trade_past_and_present(tmp_path):
     async with founder.running() as (client, reader):
         trades = (await reader.past_trades("BTCUSD")).trades
         assert before - 40 * MINUTE < trades[0].exchange_time < trades[-1].exchange_time <= after
-        assert len((await reader.candles("BTCUSD", "5m")).candles) >= 8
+        assert len((await reader.candles("BTCUSD", "1m")).candles) == 40
 
         await client.set_rules("BTCUSD", phase=pb.PHASE_HALTED, cancel_orders=True)
         flow = founder.traders()
@@ -140,7 +140,7 @@ async def play_a_recording(tmp_path):
 
     async with founder.running() as (client, reader):
         await client.new_order("BTCUSD", BUY, "1", "900", cl_ord_id=1)
-        assert await play(0.006) == ["PRICE_OFF_TICK"]
+        assert await play(0.006) == ["PRICE_TOO_PRECISE"]
         assert not (await reader.order(cl_ord_id=1)).found
         assert not (await reader.depth("BTCUSD")).asks
         assert await play(1) == []

@@ -234,7 +234,6 @@ class Agents:
         self._view = _View(price, price, max(grid.step, round(price * _SPREAD)))
         self._average = float(price)
         self._has_answer = False
-        self._gap = 1.0
         self._acting: list[Agent] = [
             *(Maker(f"maker {number + 1}", settings, instrument, number, grid) for number in range(_MAKERS)),
             TrendFollower("trend", settings, instrument, _MAKERS, grid),
@@ -250,24 +249,25 @@ class Agents:
         """The last price, in ticks."""
         return self._view.last
 
-    def jump(self, factor: float) -> None:
-        """Multiply the price.  The next turn takes their orders away first, so none of them trades in the gap."""
-        self._gap *= factor
+    def turn(self, seconds: float = 0, jump: float = 1) -> bytes:
+        """The commands of the next turn, as a packed batch.  It stands for ``seconds``, by default for ``turn_s``.
 
-    def turn(self, seconds: float = 0) -> bytes:
-        """The commands of the next turn, as a packed batch.  It stands for ``seconds``, by default for ``turn_s``."""
+        ``jump`` multiplies the price.  That is a fresh start, so none of their orders trades in the gap.
+        """
         settings, view, chance = self.settings, self._view, self._chance
-        view.value *= self._gap * math.exp(
+        view.value *= jump * math.exp(
             chance.gauss(0, settings.volatility * math.sqrt((seconds or settings.turn_s) / 60))
         )
         view.value = min(max(view.value, self.first / _RANGE), self.first * _RANGE)
-        start = [] if self._has_answer and self._gap == 1 else self._fresh_start()
-        self._has_answer, self._gap = False, 1.0
+        start = [] if self._has_answer and jump == 1 else self._fresh_start()
+        self._has_answer = False
         self._average += (view.last - self._average) / 20
         view.trend = view.last - self._average
         commands = [command for agent in self._acting for command in agent.act(view, chance)]
         noise = self._noise.act(view, chance)
         commands += [next(noise) for _ in range(settings.commands - len(commands))]
+        if seconds > settings.turn_s:  # it may be all that a candle has
+            commands.append(self._noise.new_order(view, chance, is_limit=False))
         return pack_batch(b"".join(start + commands))
 
     def _fresh_start(self) -> list[bytes]:

@@ -120,8 +120,7 @@ async def fund(client: ExchangeClient, reader: ExchangeReader, instrument: pb.In
 
 async def fill_up(client: ExchangeClient, reader: ExchangeReader, account: int, stakes: Mapping[str, Decimal]) -> None:
     """Deposit what the free balances of an account lack of these amounts."""
-    reader.account = account
-    free = {each.asset: Decimal(each.free) for each in (await reader.balances()).balances}
+    free = {each.asset: Decimal(each.free) for each in (await reader.for_account(account).balances()).balances}
     lacking = {asset: stake - free.get(asset, 0) for asset, stake in stakes.items()}
     await client.fund(
         fundings.deposit(account, asset, _text(amount.normalize())) for asset, amount in lacking.items() if amount > 0

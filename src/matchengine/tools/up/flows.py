@@ -109,10 +109,11 @@ class SimulatedTraders(OrderFlow):
         super().__init__(symbol, MarketSettings(0, 0, flow.rate, 0).turn_s, on_event)
         self.past_s = flow.past_s
         self._flow = flow
+        self._jump = 1.0
 
     def jump(self, factor: float) -> None:
         """Multiply the price at the next turn."""
-        self._agents.jump(factor)
+        self._jump *= factor
 
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
         flow, listed = self._flow, self._instrument
@@ -127,7 +128,8 @@ class SimulatedTraders(OrderFlow):
         if agents.short:
             await fund(client, reader, self._instrument, agents)
         agents.rejected.clear()
-        agents.take((await client.apply(agents.turn(seconds))).packed)
+        batch, self._jump = agents.turn(seconds, self._jump), 1.0
+        agents.take((await client.apply(batch)).packed)
         return agents.rejected
 
 

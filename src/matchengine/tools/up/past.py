@@ -6,6 +6,7 @@ file moves.  Its directory gets its name only when the past is whole, so a start
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 import shutil
 import time
@@ -73,9 +74,8 @@ async def found_in_the_past(
                     on_event(VenueEvent("starting", f"trading the past: {done / len(ages_s):.0%}"))
                     told = time.monotonic()
                 clock.now_ns = end_ns - age_s * _SECOND_NS
-                for flow in flows:
-                    if age_s < flow.past_s:
-                        await flow.turn(client, reader, before_s - age_s)
+                trading = (flow for flow in flows if age_s < flow.past_s)
+                await asyncio.gather(*(flow.turn(client, reader, before_s - age_s) for flow in trading))
                 before_s = age_s
     finally:
         await node.stop()
