@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from decimal import Decimal
 
 import pytest
@@ -71,11 +71,6 @@ class Founder:
             await node.stop()
 
 
-async def until(check):
-    while not await check():  # noqa: ASYNC110 - the test's time limit bounds it
-        await asyncio.sleep(0.02)
-
-
 def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
     asyncio.run(trade_past_and_present(tmp_path))
 
@@ -106,11 +101,8 @@ async def trade_past_and_present(tmp_path):
             await flow.has_begun.wait()
             flow.jump(2)
             await client.set_rules("BTCUSD", phase=pb.PHASE_CONTINUOUS)
-
-            async def has_asks():
-                return (await reader.depth("BTCUSD")).asks
-
-            await until(has_asks)
+            async with aclosing(reader.trades("BTCUSD")) as live:
+                await anext(live)
             reports = await client.market_order("BTCUSD", BUY, "0.2", cl_ord_id=1)
         finally:
             flowing.cancel()

@@ -38,7 +38,7 @@ _MOST_RECORDED: Final = 1000
 _RECORDED_STAKE: Final = Decimal(10**12)
 
 
-class OrderFlow(ABC):
+class InstrumentFlow(ABC):
     """Sends orders in ``symbol``, a turn in every ``turn_s``."""
 
     def __init__(self, symbol: str, turn_s: float, on_event: OnEvent) -> None:
@@ -85,6 +85,7 @@ class OrderFlow(ABC):
         due = time.monotonic()
         while True:
             while not await self.look(reader):
+                self._instrument = pb.Instrument()  # to enter it again, because its orders may be gone by then
                 self.has_begun.set()
                 await asyncio.sleep(_RETRY_S)
             for reason in set(await self.turn(client, reader, self._turn_s)) - _USUAL:
@@ -100,7 +101,7 @@ class OrderFlow(ABC):
             self._on_event(VenueEvent("flow", f"{self.symbol}: {text}"))
 
 
-class SimulatedTraders(OrderFlow):
+class SimulatedTraders(InstrumentFlow):
     """The traders of ``matchengine market``, who go on from the last price."""
 
     _agents: Agents
@@ -123,7 +124,7 @@ class SimulatedTraders(OrderFlow):
         self._agents = Agents(settings, listed.instrument, price, order_grid(status, price))
 
     async def turn(self, client: ExchangeClient, reader: ExchangeReader, seconds: float) -> Iterable[str]:
-        """See :class:`OrderFlow`."""
+        """See :class:`InstrumentFlow`."""
         agents = self._agents
         if agents.short:
             await fund(client, reader, self._instrument, agents)
@@ -133,7 +134,7 @@ class SimulatedTraders(OrderFlow):
         return agents.rejected
 
 
-class RecordedOrders(OrderFlow):
+class RecordedOrders(InstrumentFlow):
     """A recording, all in one account.  The file ``bookmark`` has the number of its commands that were sent."""
 
     def __init__(self, symbol: str, recording: Recording, speed: float, bookmark: Path, on_event: OnEvent) -> None:
@@ -147,7 +148,7 @@ class RecordedOrders(OrderFlow):
         self._needs_funds = status.instrument.HasField("assets")
 
     async def turn(self, client: ExchangeClient, reader: ExchangeReader, seconds: float) -> Iterable[str]:
-        """See :class:`OrderFlow`."""
+        """See :class:`InstrumentFlow`."""
         times_s, first = self._recording.times_s, self._sent
         if first >= len(times_s):
             self._say_once(f"the recording has ended; remove {self._bookmark} to play it again at the next start")

@@ -19,7 +19,7 @@ from matchengine.errors import ClusterError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.up.directory import VenueAddresses, key_table, locked, settle_addresses, write_private
 from matchengine.tools.up.events import OnEvent, VenueEvent
-from matchengine.tools.up.flows import OrderFlow, RecordedOrders, SimulatedTraders
+from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
 from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
 from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
@@ -82,7 +82,7 @@ class RunningVenue:
 
     # --- start -----------------------------------------------------------------------------
 
-    def _new_flows(self) -> Iterator[OrderFlow]:
+    def _new_flows(self) -> Iterator[InstrumentFlow]:
         for each in self.file.instruments:
             if isinstance(each.flow, SimulatedFlow):
                 yield SimulatedTraders(each.symbol, each.flow, self._on_event)
