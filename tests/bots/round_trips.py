@@ -43,7 +43,7 @@ class Scenario:
     def __init__(self, ready, reader, bot):
         self.nodes, self.pids, self.reader, self.bot = ready["nodes"], ready["pids"], reader, bot
         self.trip = 0
-        self.before = {}
+        self.money_before = 0
 
     def until(self, check, what):
         deadline = time.monotonic() + TIMEOUT_S
@@ -57,8 +57,9 @@ class Scenario:
     def answer(self, cue):
         return Decimal(self.until(lambda: given(cue, self.trip), f"{cue} of round trip {self.trip}"))
 
-    def owned(self):
-        return {each.asset: Decimal(each.free) + Decimal(each.locked) for each in self.reader.balances().balances}
+    def owned(self, asset):
+        balances = self.reader.balances().balances
+        return sum(Decimal(each.free) + Decimal(each.locked) for each in balances if each.asset == asset)
 
     def is_liquid(self):
         book = self.reader.depth(SYMBOL)
@@ -66,11 +67,11 @@ class Scenario:
 
     def buy(self):
         """Let the bot open a position; returns the price of the order that would close it."""
-        self.trip, self.before = self.trip + 1, self.owned()
+        self.trip, self.money_before = self.trip + 1, self.owned("USDT")
         self.until(self.is_liquid, "the book has orders on both sides")
         give("buy", self.trip)
         price = self.answer("resting")
-        assert self.owned()["BTC"] > self.before.get("BTC", 0)
+        assert self.owned("BTC") > 0
         return price
 
     def sell(self):
@@ -89,13 +90,13 @@ class Scenario:
             whale.new_order(SYMBOL, wall, "2000", str(price), cl_ord_id="wall")
             whale.new_order(SYMBOL, sweep, "1000", str(price), cl_ord_id="sweep")
             whale.cancel_all()
-        assert self.owned()["BTC"] == self.before["BTC"], "the bot's order has not traded"
+        assert self.owned("BTC") == 0, "the bot's order has not traded"
 
     def check_profit(self):
-        booked, after = self.answer("profit"), self.owned()
-        change = after["USDT"] - self.before["USDT"]
+        booked = self.answer("profit")
+        change = self.owned("USDT") - self.money_before
         print(f"the bot has booked {booked}, and the account has changed by {change}", flush=True)
-        assert after["BTC"] == self.before.get("BTC", 0)
+        assert self.owned("BTC") == 0
         assert abs(booked - change) < Decimal("0.005")
 
 

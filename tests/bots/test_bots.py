@@ -29,20 +29,20 @@ def trade_through_faults(name, directory, command):
         "PYTHONPATH": os.pathsep.join(map(str, (directory, HERE))),
         "HOME": str(directory),
     }
-    with (directory / "round_trips.log").open("w") as log:
-        scenario = [*SANDBOX, sys.executable, HERE / "round_trips.py", command]
-        try:
-            subprocess.run(
-                scenario, cwd=directory, env=variables, stdout=log, stderr=log, timeout=TIMEOUT_S, check=True
-            )
-        except subprocess.SubprocessError as error:
-            ends = (f"--- {path.name}\n{path.read_text()[-6000:]}" for path in sorted(directory.rglob("*.log")))
-            pytest.fail("\n".join((str(error), *ends)), pytrace=False)
+    scenario = [*SANDBOX, sys.executable, HERE / "round_trips.py", command]
+    try:
+        # What the scenario prints is in the report, and says how far it came.
+        subprocess.run(scenario, cwd=directory, env=variables, timeout=TIMEOUT_S, check=True)
+    except subprocess.SubprocessError:
+        for log in sorted([*directory.glob("*.log"), *directory.glob("venue-data/*.log")]):
+            print(f"--- the end of {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        raise
 
 
 def test_freqtrade(tmp_path):
     configuration, commands = run_by(__file__, "docs/freqtrade.md")
     (tmp_path / "config.json").write_text(configuration.text)
+    (tmp_path / "user_data").mkdir()
     ours = commands.changed({"MyStrategy": f"RoundTrips --strategy-path {HERE}"})
     trade_through_faults("freqtrade", tmp_path, ours.text)
 
