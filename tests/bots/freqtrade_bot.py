@@ -26,7 +26,8 @@ class RoundTrips(IStrategy):
             elif trade.has_open_sl_orders:
                 give("resting", trade.id, trade.open_sl_orders[0].stop_price)
         # After an exit, freqtrade would wait for the next candle.
-        self.unlock_pair("BTC/USDT")
+        if self.is_pair_locked("BTC/USDT", side="long"):
+            self.unlock_reason("Auto lock")
 
     def confirm_trade_entry(self, **kwargs):
         return bool(given("buy", len(Trade.get_trades_proxy()) + 1))

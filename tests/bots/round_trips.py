@@ -125,7 +125,7 @@ def main():
         scenario.sell()
         scenario.check_profit()
 
-        assert not reader.open_orders().orders
+        assert not reader.open_orders()
         assert all(Decimal(fill.fee) > 0 for fill in reader.executions().reports if fill.trade_id)
 
 
