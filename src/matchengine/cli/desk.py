@@ -9,13 +9,14 @@ from typing import Final
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, account_range
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
 from matchengine.cli.rows import TableRows
 from matchengine.errors import GapError
+from matchengine.exchange.grants import account_range
 from matchengine.gateways.web.profit import MAX_RANKED, Contest, Ranking
 from matchengine.util.printable import json_line
-from matchengine.venue.client.actions import actions_in
+from matchengine.venue.client.actions import Action, actions_in
 from matchengine.venue.client.arguments import time_ns
 from matchengine.venue.client.columns import CellType, Column
 from matchengine.venue.client.journal_queries import NEVER, no_longer_kept
@@ -106,7 +107,7 @@ def actions(
     since_ns, until_ns = time_ns("--from", from_) if from_ else 0, time_ns("--to", to) if to else NEVER
 
     async def read() -> Exit:
-        found, complete_since = [], 0
+        found, complete_since = list[Action](), 0
         async with ExchangeReader(addresses, tls=tls) as reader:
             after, until = await _index_before(reader, from_), (await reader.instruments()).index
             async with aclosing(reader.drop_copy(after=after, until=until, commands=True, gaps=True)) as stream:

@@ -69,13 +69,13 @@ class Desk(RunningGateway):
 
 
 @contextmanager
-def node_and_gateway(desk):
+def node_and_gateway(desk, **exchange):
     """On a thread, because commands need the main one."""
     started, stopped = threading.Event(), threading.Event()
 
     async def run():
         config = NodeConfig("a", desk.node, desk.directory / "a", bootstrap=True)
-        node = RaftNode(config, SessionMachine(RecordedExchange()), [serve(exchange_services)])
+        node = RaftNode(config, SessionMachine(RecordedExchange(**exchange)), [serve(exchange_services)])
         limits = WebLimits(max_client_weight=0)
         settings = Settings([desk.node], KeyFile(desk.directory / "keys"), limits=limits, ranking=range(1, 6))
         await node.start()
@@ -211,6 +211,19 @@ def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     since, until = (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=printed[n]["time"] // 1000) for n in (3, 5))
     lines = desk.command("actions", "--from", since.isoformat(), "--to", until.isoformat()).out.splitlines()
     assert [line.partition("script  ")[2] for line in lines[1:]] == deposits[2:4]
+
+
+@pytest.mark.long
+def test_a_list_of_actions_ends_where_the_journal_does_and_says_so(tmp_path):
+    desk = Desk(tmp_path, *free_addresses(1))
+    with node_and_gateway(desk, history_bytes=4096), ExchangeClient(desk.node) as client:
+        client.add_asset("USD", 2)
+        for account in range(1, 41):
+            client.deposit(account, "USD", "1")
+        found, printed = desk.read("actions"), desk.command("actions", "--from", "1h ago")
+    last = "deposit 1.00 USD in account 40"
+    assert (found["more"], found["actions"][-1]["what"], len(found["actions"]) < 40) == (False, last, True)
+    assert (printed.code, last in printed.out, "older actions: no longer kept" in printed.err) == (1, True, True)
 
 
 def test_profit_is_that_of_trades_after_fees_whatever_else_has_moved(desk):

@@ -210,6 +210,7 @@ def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, mo
     asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
 
 
+@pytest.mark.long
 def test_operators_need_a_gateway_with_the_certificate_of_an_administrator(certificates, tmp_path):
     halt = {"symbol": "ACME", "phase": "halted"}
 

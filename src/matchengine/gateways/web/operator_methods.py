@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 from matchengine.errors import ForbiddenError, FundingError, RefusedError, UnknownOutcomeError
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, TIMEOUT, ApiError, missing, wrong
@@ -24,11 +24,11 @@ from matchengine.gateways.web.keys import put_key, read_keys
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.gateways.web.order_session import TIMEOUT_S
-from matchengine.gateways.web.page_methods import phase_name
 from matchengine.gateways.web.profit import name_of
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
+from matchengine.venue.client.arguments import PhaseName, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.rejections import explain_listing
 
@@ -41,7 +41,7 @@ _AT_ONCE: Final = 8
 _SHORTEST_ID: Final = 16
 #: Enough to tell keys apart, in the journal.
 _SHOWN_OF_KEY: Final = 8
-_PHASES: Final = {phase_name(phase): phase for phase in pb.Phase.values() if phase != pb.PHASE_DELISTED}
+_PHASES: Final = {name: phase_of(name) for name in get_args(PhaseName)}
 
 
 @asynccontextmanager
@@ -189,7 +189,7 @@ async def set_phase(gateway: WebGateway, call: Call) -> dict[str, str]:
     symbol, phase = call.parameters.text("symbol"), call.parameters.choice("phase", _PHASES, missing("phase"))
     async with _session(gateway, call) as client:
         await client.set_rules(symbol, phase=phase)
-    return {"text": f"{symbol} is in the phase {phase_name(phase)}"}
+    return {"text": f"{symbol} is in the phase {call.parameters.text('phase')}"}
 
 
 async def block(gateway: WebGateway, call: Call) -> dict[str, str]:

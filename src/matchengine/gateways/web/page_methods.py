@@ -16,7 +16,7 @@ from matchengine.gateways.web.profit import Ranking, UnknownProfitError, traded
 from matchengine.v1 import exchange_pb2 as pb
 
 
-def phase_name(phase: int) -> str:
+def _phase_name(phase: int) -> str:
     """As ``matchengine instrument set --phase`` takes it."""
     return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", "-")
 
@@ -32,7 +32,7 @@ async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
             "quote": market.quote,
             "tick": market.tick_size,
             "lot": market.lot_size,
-            "phase": phase_name(status.rules.phase),
+            "phase": _phase_name(status.rules.phase),
             "phaseEnds": milliseconds(status.phase_ends) or None,
             "lastPrice": status.last_price or None,
             "auctionPrice": status.auction_price or None,

@@ -88,7 +88,7 @@ def actions_in(entries: LogEntries) -> Iterator[Action]:
             yield Action(batch.index, batch.exchange_time, who, f"make key {key}, and {what}" if key else what)
 
 
-class Search(NamedTuple):
+class FoundActions(NamedTuple):
     """The actions behind the index ``after``; ``since`` is the time of the oldest batch there, or 0.
 
     With ``more``, the search has ended before it came to its beginning.
@@ -100,7 +100,7 @@ class Search(NamedTuple):
     more: bool
 
 
-async def latest_actions(reader: ExchangeReader, after: int, until: int) -> Search:
+async def latest_actions(reader: ExchangeReader, after: int, until: int) -> FoundActions:
     """Search back from the index ``until`` to ``after``, for a bounded amount of work, and as far as is kept."""
     found: list[Action] = []
     reached, since, size = until, 0, 0
@@ -113,8 +113,8 @@ async def latest_actions(reader: ExchangeReader, after: int, until: int) -> Sear
         reached, since = start, batches[0].exchange_time if batches else since
         size += max(_STEP_BYTES, sum(batch.ByteSize() for batch in batches))
         if any(entries.complete_since for entries in read):
-            return Search(found, reached, since, more=False)
-    return Search(found, reached, since, more=reached > after)
+            return FoundActions(found, reached, since, more=False)
+    return FoundActions(found, reached, since, more=reached > after)
 
 
 class CommandWords:
@@ -177,8 +177,9 @@ class CommandWords:
         return self._assets[number].symbol if number in self._assets else f"asset {number}"
 
     def _value(self, instrument: int, unit: Unit | None, value: int) -> str:
-        is_known = unit is not None and instrument in self._instruments and value > 0
-        return _FORMATS[unit](self._instruments[instrument], value) if unit and is_known else str(value)
+        if unit and instrument in self._instruments and value > 0:
+            return _FORMATS[unit](self._instruments[instrument], value)
+        return str(value)
 
     # --- rules and limits ------------------------------------------------------------------
 
