@@ -152,8 +152,8 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
     header = [(tag, answers[0].get(tag)) for tag in (49, 56, 34, 52)]
     kind, body = news("Headline", "Text")
     lines.append(frame(kind, pack([*header, *body])))
-    # The same as a client of 4.2 gets it.  Its definitions have one more field.
-    for answer in (each for each in answers if each.type in TYPES_42):
+    # The same as a client of 4.2 gets it.  Its definitions have one more field, and it cannot ask for the volume.
+    for answer in (each for each in answers if each.type in TYPES_42 and "B" not in each.all(269)):
         fields = [*answer.fields, *([(393, 1)] if answer.type == "d" else [])]
         lines.append(frame(answer.type, to_42(answer.type, pack(fields)), FIX_42))
     verdicts = subprocess.run(command, input=b"\n".join(lines), capture_output=True, check=True).stdout

@@ -63,6 +63,8 @@ async def test_refusals_have_reasons_of_that_version(desk):
         await change_to(at, FIX_42)
         at.send("D", "x", {44: "0.5"})
         assert await at.hear(1, (150, 103)) == ["8 0"]
+        at.alice.send("V", (262, "v"), (263, 0), (264, 0), (267, 1), (269, "B"), (146, 1), (55, "XYZ"))
+        assert await at.hear(1, (281, 58)) == ["Y: 8 MDEntryType(269) B is not one of 0, 1, 2, 4, 7, 8"]
         for name in "ab":  # the second is read by the shape of the first
             at.send("q", name, {530: 1})
             assert await at.hear(1, (372, 373)) == ["3: q 11"]

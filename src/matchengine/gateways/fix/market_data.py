@@ -122,8 +122,8 @@ class MarketData:
         wishes, is_once = _wishes_of(request), request.get(263) == _ONCE
         if not (wishes and wishes[0].types):
             self._refuse(request, _UNKNOWN_SYMBOL, "NoMDEntryTypes(267) and NoRelatedSym(146) have to be above 0")
-        elif unknown := wishes[0].types - market.OFFERED:
-            offered = ", ".join(sorted(market.OFFERED))
+        elif unknown := wishes[0].types - market.OFFERED[request.begin]:
+            offered = ", ".join(sorted(market.OFFERED[request.begin]))
             self._refuse(request, _UNSUPPORTED_TYPE, f"MDEntryType(269) {min(unknown)} is not one of {offered}")
         elif is_once and market.TRADE in wishes[0].types:
             self._refuse(request, _UNSUPPORTED_TYPE, "trades need a subscription: SubscriptionRequestType(263) 1")

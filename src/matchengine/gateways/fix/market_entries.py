@@ -7,6 +7,8 @@ from decimal import Decimal, localcontext
 from math import inf
 from typing import Final, NamedTuple, TypeAlias
 
+from matchengine.gateways.fix.codec import BEGIN
+from matchengine.gateways.fix.fix42 import FIX_42
 from matchengine.gateways.fix.reports import Body
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -20,7 +22,8 @@ _LOW: Final = "8"
 _VOLUME: Final = "B"
 OF_BOOK: Final = frozenset((BID, OFFER))
 OF_DAY: Final = frozenset((_OPENING, _HIGH, _LOW, _VOLUME))
-OFFERED: Final = OF_BOOK | OF_DAY | {TRADE}
+#: By the version of FIX.
+OFFERED: Final = {BEGIN: OF_BOOK | OF_DAY | {TRADE}, FIX_42: OF_BOOK | (OF_DAY - {_VOLUME}) | {TRADE}}
 
 #: MDUpdateAction (279).
 NEW: Final = 0
