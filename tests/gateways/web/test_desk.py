@@ -15,6 +15,10 @@ from test_web_history import _without_pauses  # noqa: F401 - a fixture
 from command_line import run_here
 from matchengine import BUY, SELL
 from matchengine.cluster.processes import free_addresses
+from matchengine.exchange.codec import Definition, pack_batch, pack_definition, pack_setting
+from matchengine.exchange.layout import KIND_RULES
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import CommandType, Phase, Rule
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile, issue_key, read_keys
 from matchengine.gateways.web.limits import WebLimits
@@ -301,3 +305,12 @@ def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asse
 def test_the_accounts_of_a_ranking_are_few_numbers(accounts):
     refused = run_here("ranking", accounts)
     assert (refused.code, "is not 1 to 1000 accounts" in refused.err) == (2, True)
+
+
+def test_a_refused_rule_is_marked_and_its_neighbour_is_not():
+    engine = MatchingEngine(is_recorded=True)
+    engine.execute(pack_definition(Definition(b"X", 0, 0, 1, 1)), 1)
+    halts = (pack_setting(CommandType.SET_RULE, Rule.PHASE, Phase.HALTED, instrument) for instrument in (1, 2))
+    engine.execute(batch := pack_batch(b"".join(halts), KIND_RULES), 2)
+    words = actions.CommandWords({1: engine.instrument(1)}, {}, b"".join(engine.take_full_reports()))
+    assert words.of(batch) == ["halt X", "halt instrument 2 (no effect)"]
