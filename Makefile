@@ -251,8 +251,6 @@ install: ## Install the commands into PREFIX (default ~/.local)
 	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) ".[web]"
 	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) uvloop \
 		|| echo "make: continuing without uvloop"
-	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) cryptography \
-		|| echo "make: continuing without cryptography, which makes certificates"
 	mkdir -p $(PREFIX)/bin
 	ln -sf $(PREFIX)/share/matchengine/bin/matchengine $(PREFIX)/share/matchengine/bin/raftadmin $(PREFIX)/bin/
 

@@ -207,7 +207,7 @@ def _public_key_in(path: Path) -> str:
 
 def _row(key: ApiKey) -> dict[str, object]:
     more = {"operator": key.operator, "publicKey": key.public_key}
-    row = {"account": None if key.operator else key.account, "apiKey": key.key, "trader": key.trader}
+    row: dict[str, object] = {"account": None if key.operator else key.account, "apiKey": key.key, "trader": key.trader}
     return row | {name: value for name, value in more.items() if value}
 
 

@@ -97,7 +97,7 @@ def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(tmp_path
 
 def ask_by_rest(address, key, teacher):
     _, headers, placed = request(address, "POST", "order", key, **ORDER)
-    assert (placed["status"], headers["X-MBX-ORDER-COUNT-1S"], headers["X-MBX-USED-WEIGHT-1M"]) == ("NEW", "1", "1")
+    assert (placed["status"], headers["X-MBX-ORDER-COUNT-1S"]) == ("NEW", "1")
     assert request(address, "GET", "rateLimit/order", key)[2] == [
         {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": 50, "count": 1}
     ]

@@ -9,12 +9,13 @@ import pytest
 from test_market_streams import answers_to, ask, gateway_of, streams_of
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import RequestLimiter, WebLimits, client_at
 from matchengine.gateways.web.market_methods import best_prices
+from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.server import listen, serving
 from matchengine.v1 import exchange_pb2 as pb
@@ -51,6 +52,11 @@ def test_the_announced_weight_is_there_in_each_minute_and_a_refusal_says_when():
     limiter.charge("a", 200)
     assert limiter.used_weight("a") == 200, "a request that is heavier than the limit has its turn too"
     assert RequestLimiter(WebLimits(max_client_weight=0)).rate_limits("a") == []
+
+
+def test_an_order_beyond_the_rate_of_its_account_may_come_again_in_a_second():
+    times = api_error_of(rejection("TOO_FAST")).data
+    assert times["retryAfter"] - times["serverTime"] == 1000
 
 
 def test_a_network_of_ipv6_is_one_client():

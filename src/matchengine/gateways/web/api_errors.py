@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import time
 from typing import Final
-
-from matchengine.gateways.web.numbers import milliseconds
 
 
 class ApiError(Exception):
@@ -46,12 +43,6 @@ def not_allowed(name: str, detail: str) -> ApiError:
 def unsupported(detail: str, status: int = 400) -> ApiError:
     """The error for what Binance may have, but not this gateway."""
     return ApiError(-1020, "This operation is not supported.", status, detail=detail)
-
-
-def too_many(code: int, text: str, wait_ms: int = 1000, *, detail: str = "") -> ApiError:
-    """The error for a request beyond a limit, which has had no effect; ``retryAfter`` is the time to try again."""
-    now_ms = milliseconds(time.time_ns())
-    return ApiError(code, text, 429, {"serverTime": now_ms, "retryAfter": now_ms + wait_ms}, detail=detail)
 
 
 BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
@@ -107,7 +98,7 @@ _REJECTIONS: Final = {
 def rejection(reason: str, detail: str = "") -> ApiError:
     """The error for a command that the exchange has rejected for ``reason``."""
     if reason == "TOO_FAST":
-        return too_many(-1015, "Too many new orders.", detail=detail)
+        return ApiError(-1015, "Too many new orders.", 429, detail=detail)
     if reason == "ACCOUNT_NOT_GRANTED":
         return ApiError(*NOT_PERMITTED, detail=detail)
     code, text = _REJECTIONS.get(reason, (-2010, f"Order rejected: {reason}."))

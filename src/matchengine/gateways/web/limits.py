@@ -16,7 +16,8 @@ from ipaddress import ip_network
 from math import ceil
 from typing import Any, Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import too_many
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.numbers import milliseconds
 
 _MINUTE_S: Final = 60
 #: One client has at most one of so many places for requests.
@@ -39,6 +40,12 @@ def client_at(peer: tuple[str, int] | None) -> str:
     """The client at a host and a port.  With IPv6 it is the network, in which a machine can take any address."""
     host = peer[0] if peer else "an unknown address"
     return str(ip_network((host.partition("%")[0], 64), strict=False)) if ":" in host else host
+
+
+def too_many(code: int, text: str, wait_ms: int = 1000, *, detail: str = "") -> ApiError:
+    """The error for a request beyond a limit, which has had no effect; ``retryAfter`` is the time to try again."""
+    now_ms = milliseconds(time.time_ns())
+    return ApiError(code, text, 429, {"serverTime": now_ms, "retryAfter": now_ms + wait_ms}, detail=detail)
 
 
 class IntervalCounts:

@@ -25,6 +25,8 @@ from matchengine.gateways.web.signatures import ApiKey, authenticate, require_re
 
 #: The weight of a method that answers with up to 1,000 rows.
 _LIST: Final = 5
+#: No parameter could change their answers, and monitors add some to get past caches.
+_PROBES: Final = ("ping", "time")
 #: ccxt signs some requests that need no key.
 _OF_SIGNATURES: Final = ("apiKey", "signature", "timestamp", "recvWindow")
 
@@ -49,7 +51,7 @@ class ApiOperation(NamedTuple):
         with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
             answer = await self.handle(gateway, call)
         # A method that changes something has to ask this before it does.
-        if self.method == "GET":
+        if self.method == "GET" and self.path not in _PROBES:
             call.parameters.require_all_read()
         return answer
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable
+from http import HTTPStatus
 from typing import Any
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError, WrongClusterError
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
+from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import milliseconds_up
 
 logger = logging.getLogger(__name__)
@@ -16,7 +18,9 @@ logger = logging.getLogger(__name__)
 def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
     """An error in Binance's form."""
     if isinstance(error, ApiError):
-        return error
+        # The exchange's own limit is that of a second, and its rejection names no time.
+        lacks_time = error.status == HTTPStatus.TOO_MANY_REQUESTS and error.data is None
+        return too_many(error.code, error.text, detail=error.detail) if lacks_time else error
     if isinstance(error, ForbiddenError):
         return ApiError(*NOT_PERMITTED, detail=str(error))
     if isinstance(error, GapError):

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final, Protocol
 
-from matchengine.gateways.web.api_errors import TIMEOUT, ApiError, too_many
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.limits import too_many
 from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
 from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic, news_of, order_ids_in
 
