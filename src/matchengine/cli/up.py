@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import os
 import shlex
+import shutil
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -21,8 +24,8 @@ from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
 
-#: That of a file `venue.toml` in the current directory, so that one from `matchengine init` goes on with this venue.
-_DEFAULT_DIRECTORY: Final = Path("venue-data")
+#: Not that of `venue.toml`: a file that is written later would inherit the example's accounts and keys.
+_DEFAULT_DIRECTORY: Final = Path("crypto-data")
 #: With more keys, as those of a class, only the operators' are printed.
 _MOST_SHOWN: Final = 5
 
@@ -38,7 +41,7 @@ def up(file: Path | None = None, /, *, json: Json = False) -> int:
     Parameters
     ----------
     file
-        The venue file. Without it, a crypto market with simulated traders opens, whose data is in `venue-data`.
+        The venue file. Without it, a crypto market with simulated traders opens, whose data is in `crypto-data`.
     json
         Print a line of JSON when the venue is open, and one for each later event.
 
@@ -113,6 +116,8 @@ def _welcome(venue: RunningVenue) -> str:
     lines.append("In another shell, try:")
     if file.instruments:
         target = "" if nodes[0] == DEFAULT_ADDRESSES else f" --addresses {nodes[0]}"
-        lines.append(f"  matchengine book {shlex.quote(file.instruments[0].symbol)}{target}")
+        # `make up` installs nothing into PATH.
+        program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
+        lines.append(f"  {shlex.join([program, 'book', file.instruments[0].symbol])}{target}")
     lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
     return "\n".join(map(printable, lines))

@@ -28,13 +28,13 @@ MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
 
 def example_on_free_ports(directory):
     text = EXAMPLES["crypto"].read_text().replace("[venue]\n", "[venue]\nport = 0\n")
-    (directory / "venue.toml").write_text(text.replace(":8080", ":0").replace(":9878", ":0").replace('"2d"', '"1h"'))
+    (directory / "crypto.toml").write_text(text.replace(":8080", ":0").replace(":9878", ":0").replace('"2d"', '"1h"'))
 
 
 @contextmanager
 def started(directory):
     """The process, and its first line."""
-    command, pipes = [*PROGRAM, "up", "venue.toml", "--json"], {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    command, pipes = [*PROGRAM, "up", "crypto.toml", "--json"], {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(command, cwd=directory, env=ENVIRONMENT, text=True, **pipes) as process:
         try:
             yield process, json.loads(process.stdout.readline() or pytest.fail(process.stderr.read()))
@@ -63,7 +63,7 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
         bot = BOT.changed({"127.0.0.1:8080": first["web"]}).text
         assert subprocess.check_output([sys.executable, "-c", bot], cwd=tmp_path).startswith(b"bought 0.01 BTC at ")
         FixClient(first["fix"], "BOB").log_on((141, "Y")).disconnect()
-        second = run_here("up", tmp_path / "venue.toml")
+        second = run_here("up", tmp_path / "crypto.toml")
         assert (second.code, "another `matchengine up` runs there" in second.err) == (1, True)
 
         os.kill(first["pids"]["node1"], signal.SIGKILL)
@@ -77,7 +77,7 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
             until(lambda pid=pid: has_ended(pid), "the children of the killed process end")
         assert again | {"pids": None} == first | {"pids": None}
         assert bitcoins_of_alice(again) == Decimal("1.00999")
-        table = tmp_path / "venue-data" / "keys.csv"
+        table = tmp_path / "crypto-data" / "keys.csv"
         assert table.stat().st_mode & 0o077 == 0
         rows = [(row["name"], row["account"], row["secret"]) for row in csv.DictReader(table.read_text().splitlines())]
         assert rows == [(key["name"], str(key["account"] or ""), key["secret"]) for key in again["keys"]]

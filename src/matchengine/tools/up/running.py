@@ -99,7 +99,8 @@ class RunningVenue:
             if address:
                 options = {"listen": address, "addresses": ",".join(self.cluster.addresses), **own}
                 command = [*PROGRAM, name, *(f"--{option}={value}" for option, value in options.items() if value)]
-                command += ["--until-eof", "--insecure"] if up.insecure else ["--until-eof"]
+                # Without a certificate for the nodes, whichever the environment names for another cluster.
+                command += ["--tls", "", "--until-eof", *["--insecure"] * up.insecure]
                 yield address, ChildProcess(name, command, self.directory / f"{name}.log")
 
     async def start(self, lock: int) -> None:
