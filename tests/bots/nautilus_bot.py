@@ -11,7 +11,7 @@ from nautilus_trader.trading import Strategy
 MARKET = InstrumentId.from_str("BTCUSDT.BINANCE")
 
 
-class RoundTrips(Strategy):
+class CuedStrategy(Strategy):
     def on_start(self):
         self.instrument = self.cache.instrument(MARKET)
         self.quantity = self.instrument.make_qty("0.01")
@@ -48,5 +48,5 @@ class RoundTrips(Strategy):
         self.trip, self.has_bought, self.resting = self.trip + 1, False, None
 
 
-node.trader.add_strategy(RoundTrips())
+node.trader.add_strategy(CuedStrategy())
 node.run()
