@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from itertools import groupby
 from pathlib import Path
-from textwrap import fill
 from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
@@ -22,7 +21,7 @@ from matchengine.util.printable import json_line, printable
 from matchengine.util.user_files import expand_home
 
 _DEFAULT_FILE: Final = Path("venue.toml")
-_WIDTH: Final = 100
+_IN_A_LINE: Final = 3
 
 
 def init(
@@ -127,7 +126,9 @@ def _show(plan: planning.Plan) -> None:
         by_subject.setdefault(change.subject, []).append(change.text)
     # The accounts of a class stand together.
     for texts, subjects in groupby(by_subject, by_subject.__getitem__):
-        print(fill(", ".join(subjects), _WIDTH, break_on_hyphens=False), *texts, sep="\n  ")
+        names = [*subjects]
+        print(",\n".join(", ".join(names[at : at + _IN_A_LINE]) for at in range(0, len(names), _IN_A_LINE)))
+        print(*(f"  {text}" for text in texts), sep="\n")
     for note in plan.notes:
         print(printable(f"note: {note}"))
     if not (plan.changes or plan.obstacles):

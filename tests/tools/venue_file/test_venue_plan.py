@@ -169,7 +169,9 @@ async def test_with_an_obstacle_nothing_is_changed(exchange, monkeypatch):
                 await apply(await at.plan(text + account("bob", 2)))
         assert await at.usd() == {1: 100}
         await at.client.cancel(1)
-        assert await at.apply(ACME + 'tick = "0.05"') == ["tick 0.01 -> 0.05"]
+        for tick in "0.01", "0.05", "0.01":
+            await at.apply(ACME + f'tick = "{tick}"\nlow_price = "{tick}"')
+            assert (await at.reader.instrument_status("ACME")).instrument.tick_size == tick
 
 
 async def test_a_cluster_of_the_last_release_takes_a_file_without_assets(exchange):

@@ -6,7 +6,8 @@ change can be made twice, and the next plan finds what an interrupted one has le
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeAlias
@@ -117,16 +118,22 @@ class _Planner:
             self._grant(account, grants)
             await self._limits(account)
             for asset in account.funds:
-                if not await self._funds(account, asset, next_numbers.get(source_of(account.number, asset), 1)):
-                    forgotten.append(f"{asset} of {account.name}")  # noqa: PERF401 - the call plans a deposit
+                number = next_numbers.get(source_of(account.number, asset), 1)
+                if (paid := await deposited(reader, account.number, asset, number)) is None:
+                    forgotten.append(f"{asset} of {account.name}")
+                else:
+                    self._funds(account, asset, paid, number)
         if forgotten:
             which = forgotten[0] + (f" and {len(forgotten) - 1} more" if forgotten[1:] else "")
             self._plan.notes.append(
                 f"{which}: funded before, and the journal lacks the amount, so a changed one moves nothing; "
                 "`matchengine deposit` adds funds"
             )
-        sources = {source_of(each.number, asset) for each in venue.accounts for asset in each.funds}
-        if (count := len(sources | set(next_numbers))) > MAX_SOURCES:
+        self._check_sources(next_numbers)
+
+    def _check_sources(self, used: Iterable[str]) -> None:
+        sources = {source_of(each.number, asset) for each in self._venue.accounts for asset in each.funds}
+        if (count := len(sources.union(used))) > MAX_SOURCES:
             self._plan.obstacles.append(
                 f"funds: each asset of each account takes a source, which makes {count} of at most {MAX_SOURCES}; "
                 "use `matchengine deposit` for some"
@@ -159,6 +166,7 @@ class _Planner:
             await self._require_no_orders(symbol, text)
             self._add(subject, text, partial(_resize, entry))
         present = {name: rule_of(status.rules, name) for name in (*entry.rules, *_FEES)}
+        present["refresh_seed"] = None  # no node shows it
         if entry.assets:
             await self._assets(entry, status, present)
         if entry.calendar is not None and entry.calendar != calendar:
@@ -166,7 +174,7 @@ class _Planner:
             text = _described({"calendar": name}, {"calendar": calendar})
             self._add(subject, text, lambda to: to.assign_calendar(name, [symbol]))
         rules = {name: value for name, value in entry.rules.items() if value != present[name]}
-        if "reference_price" in rules and rules["reference_price"] and present["reference_price"]:
+        if rules.get("reference_price") and present["reference_price"]:
             del rules["reference_price"]
             self._plan.notes.append(
                 f"{subject}: reference_price stays {present['reference_price']}, because auctions move it; "
@@ -237,11 +245,8 @@ class _Planner:
                 call = partial(ExchangeClient.set_limits, account=account.number, symbol=symbol, **limits)
                 self._add(_subject(account), text, call)
 
-    async def _funds(self, account: AccountEntry, asset: str, number: int) -> bool:
-        """Plan the deposit with the next ``number`` of its source; False if it is not known what the others were."""
-        paid = await deposited(self._reader, account.number, asset, number)
-        if paid is None:
-            return False
+    def _funds(self, account: AccountEntry, asset: str, paid: str, number: int) -> None:
+        """Plan the deposit of what is not ``paid`` yet, with the next ``number`` of its source."""
         wanted, subject = account.funds[asset], _subject(account)
         lacking = difference(wanted, paid)
         if lacking.startswith("-"):
@@ -254,7 +259,6 @@ class _Planner:
                 f"deposit {lacking} {asset}" + f", on top of the {paid} that it has got" * (number > 1),
                 lambda to: to.deposit(account.number, asset, lacking, source=source, number=number),
             )
-        return True
 
 
 def _subject(account: AccountEntry) -> str:
@@ -268,6 +272,12 @@ async def _list(entry: InstrumentEntry, client: ExchangeClient) -> None:
 
 
 async def _resize(entry: InstrumentEntry, client: ExchangeClient) -> None:
+    # The rules in force must fit the new sizes.  Those of the file do, and larger sizes may need them first.
+    for name, value in entry.rules.items():
+        if isinstance(value, str) and name != "reference_price":
+            rule: dict[str, Any] = {name: value}
+            with suppress(RefusedError):
+                await client.set_rules(entry.symbol, **rule)
     if reason := (await client.change_instrument(entry.symbol, entry.tick, entry.lot)).reason:
         raise RefusedError(f"{reason}: {explain_listing(entry.symbol, reason)}")
 

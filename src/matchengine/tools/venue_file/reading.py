@@ -51,6 +51,8 @@ from matchengine.venue.trading_days import TradingDays
 EXAMPLES: Final = {name: Path(__file__).parent / "examples" / f"{name}.toml" for name in ("crypto", "stocks", "class")}
 #: Of a whole file, and so of a ``count``.
 MAX_ACCOUNTS: Final = 1000
+#: This leaves some sources for other deposits.
+_MAX_FUNDS: Final = 4000
 _MAX_PAST_DAYS: Final = 30
 _SECOND_NS: Final = 10**9
 
@@ -175,8 +177,8 @@ class _Reader:
         funds, limits = dict(self._funds(table.table("funds"))), self._limits(table.table("limits"))
         if len(self._accounts) + count > MAX_ACCOUNTS:
             raise table.mistake("count", f"a file has at most {MAX_ACCOUNTS} accounts")
-        if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > MAX_SOURCES:
-            rule = f"each asset of each account takes one of the exchange's {MAX_SOURCES} sources, and these are more"
+        if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > _MAX_FUNDS:
+            rule = f"a file has at most {_MAX_FUNDS} amounts, as each takes one of the exchange's {MAX_SOURCES} sources"
             raise table.mistake("funds", f"{rule}; use `matchengine deposit` for some")
         for place in range(count):
             name, number = f"{table.name}{place + 1:02}" if "count" in table else table.name, first + place
