@@ -120,7 +120,7 @@ def _addresses_of(venue: VenueFile) -> str:
     return ",".join(f"{host}:{venue.up.port + place}" for place in range(venue.up.nodes))
 
 
-def _show(plan: planning.Plan) -> None:
+def _show(plan: planning.VenuePlan) -> None:
     by_subject: dict[str, list[str]] = {}
     for change in plan.changes:
         by_subject.setdefault(change.subject, []).append(change.text)
@@ -136,7 +136,7 @@ def _show(plan: planning.Plan) -> None:
     sys.stdout.flush()
 
 
-def _ask(plan: planning.Plan, *, json: bool) -> Exit:
+def _ask(plan: planning.VenuePlan, *, json: bool) -> Exit:
     # With JSON, nobody has seen the difference yet.
     if json or not sys.stdin.isatty():
         complain("nothing was changed; --yes makes the changes, and --dry-run only shows them")

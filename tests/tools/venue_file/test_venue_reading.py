@@ -105,6 +105,7 @@ def test_what_only_looks_like_a_key_does_not_move_the_line(path):
 def test_files_that_are_no_venue(path):
     assert mistake_in(path, "# nothing").startswith("declares nothing")
     assert "line 8" in mistake_in(path, HEAD + "lot = 1\nlot = 2\n")
+    assert "(at line 7, column 7); that is LEFT DOUBLE QUOTATION MARK" in mistake_in(path, HEAD + "lot = “1”")
     assert mistake_in(path, "#" * 1_000_001).startswith("has more than 1,000,000 characters")
     assets = "".join(f"assets.A{n}.decimals = 0\naccounts.s.funds.A{n} = 1\n" for n in range(5))
     assert "4096 sources" in mistake_in(path, assets + "accounts.s.number = 1\naccounts.s.count = 820")

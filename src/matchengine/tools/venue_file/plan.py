@@ -35,7 +35,7 @@ _SECOND_NS: Final = 10**9
 _Call: TypeAlias = Callable[[ExchangeClient], Awaitable[object]]
 
 
-class Change(msgspec.Struct, frozen=True):
+class VenueChange(msgspec.Struct, frozen=True):
     """One step: what it does to a subject such as ``instrument ACME``, and the call that makes it."""
 
     subject: str
@@ -43,19 +43,19 @@ class Change(msgspec.Struct, frozen=True):
     make: _Call
 
 
-class Plan(msgspec.Struct):
+class VenuePlan(msgspec.Struct):
     """The ``changes`` in order, ``notes`` on differences that stay, and ``obstacles``, with which nothing is done."""
 
     addresses: str
     tls: str
-    changes: list[Change] = []
+    changes: list[VenueChange] = []
     notes: list[str] = []
     obstacles: list[str] = []
 
 
-async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "") -> Plan:
+async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "") -> VenuePlan:
     """What brings the cluster at ``addresses``, and the key file at ``keys``, to a venue file."""
-    found = Plan(addresses, tls)
+    found = VenuePlan(addresses, tls)
     level = (await at_leader(addresses, tls, lambda admin, leader: admin.status(leader))).active_levels.machine
     if level < (needed := BALANCES if venue.assets or venue.calendars else STATIC_BANDS):
         remedy = "upgrade all nodes, and run `matchengine cluster upgrade`"
@@ -67,7 +67,7 @@ async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "") -> P
     return found
 
 
-async def apply(planned: Plan) -> None:
+async def apply(planned: VenuePlan) -> None:
     """Make the changes.  RefusedError for an obstacle, and for the first change that the exchange refuses."""
     if planned.obstacles:
         raise RefusedError("\n".join([*planned.obstacles, "nothing was changed"]))
@@ -91,11 +91,11 @@ def keys_of(venue: VenueFile, keys: Path) -> list[ApiKey]:
 class _Planner:
     """Adds to a plan what differs in a cluster."""
 
-    def __init__(self, venue: VenueFile, reader: ExchangeReader, found: Plan) -> None:
+    def __init__(self, venue: VenueFile, reader: ExchangeReader, found: VenuePlan) -> None:
         self._venue, self._reader, self._plan = venue, reader, found
 
     def _add(self, subject: str, text: str, make: _Call) -> None:
-        self._plan.changes.append(Change(subject, text, make))
+        self._plan.changes.append(VenueChange(subject, text, make))
 
     async def compare(self, *, has_calendars: bool) -> None:
         venue, reader = self._venue, self._reader
@@ -308,14 +308,14 @@ def _spelt(name: str, value: Any) -> str:
 # --- keys ----------------------------------------------------------------------------------
 
 
-def _compare_keys(venue: VenueFile, path: Path, found: Plan) -> None:
+def _compare_keys(venue: VenueFile, path: Path, found: VenuePlan) -> None:
     present = read_keys(path) if venue.keys else []
     names = {each.key for each in present}
     for key in venue.keys:
         if not _find_key(key, present):
             subject = key.owner + f" ({key.trader})" * bool(key.trader)
             text = "replace the key" if key.key in names else "add the key" if key.key else "make a key"
-            found.changes.append(Change(subject, text, partial(_store_key, path, key)))
+            found.changes.append(VenueChange(subject, text, partial(_store_key, path, key)))
 
 
 def _find_key(wanted: ApiKey, present: list[ApiKey]) -> ApiKey | None:

@@ -32,7 +32,7 @@ from matchengine.tools.venue_file.model import (
     VenueFile,
 )
 from matchengine.tools.venue_file.rehearsal import Rehearsal
-from matchengine.tools.venue_file.tables import Table, read_table
+from matchengine.tools.venue_file.tables import TomlTable, read_table
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
     ASSET_OPTIONS,
@@ -103,13 +103,13 @@ class _Reader:
         entries = tuple(self._instruments.values()), tuple(self._accounts.values())
         return VenueFile(self._path, up, self._assets, self._calendars, *entries, tuple(self._keys), self._sessions)
 
-    def _asset(self, table: Table) -> None:
+    def _asset(self, table: TomlTable) -> None:
         table.allow("decimals")
         self._assets[table.name] = table.whole("decimals", 0, MAX_DECIMALS)
         with table.checking():
             self._exchange.add_asset(table.name, self._assets[table.name])
 
-    def _calendar(self, table: Table) -> None:
+    def _calendar(self, table: TomlTable) -> None:
         table.allow(*TradingDays.FIELDS)
         if len(self._calendars) == MAX_CALENDARS:
             raise table.mistake("", f"an exchange has at most {MAX_CALENDARS} calendars")
@@ -120,7 +120,7 @@ class _Reader:
 
     # --- instruments -------------------------------------------------------------------------
 
-    def _instrument(self, table: Table) -> None:
+    def _instrument(self, table: TomlTable) -> None:
         table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow")
         symbol, steps = table.name, {"tick": table.decimal("tick", "0.01"), "lot": table.decimal("lot", "1")}
         with table.checking():
@@ -140,7 +140,7 @@ class _Reader:
         flow = self._flow(table.table("flow"), symbol, tick) if "flow" in table else None
         self._instruments[symbol] = InstrumentEntry(symbol, tick, lot, assets, rules, calendar, flow)
 
-    def _assets_of(self, table: Table, rules: dict[str, Any]) -> dict[str, Any]:
+    def _assets_of(self, table: TomlTable, rules: dict[str, Any]) -> dict[str, Any]:
         if not any(key in table for key in ASSET_OPTIONS):
             return {}
         base, quote = table.text("base"), table.text("quote")
@@ -153,7 +153,7 @@ class _Reader:
             self._exchange.set_assets(table.name, base, quote, mode, max_fee)
         return {key: table.values[key] for key in ASSET_OPTIONS if key in table}
 
-    def _flow(self, table: Table, symbol: str, tick: str) -> SimulatedFlow | RecordedFlow:
+    def _flow(self, table: TomlTable, symbol: str, tick: str) -> SimulatedFlow | RecordedFlow:
         if "file" in table:
             table.allow("file", "format", "speed")
             form = table.choice("format", get_args(RecordingFormat), "csv")
@@ -169,7 +169,7 @@ class _Reader:
 
     # --- accounts ----------------------------------------------------------------------------
 
-    def _account(self, table: Table) -> None:
+    def _account(self, table: TomlTable) -> None:
         table.allow("number", "count", "funds", "limits", "key", "fix")
         count = table.whole("count", 1, MAX_ACCOUNTS, 1)
         # It has no default: one that followed from the order of the tables would move accounts to other people.
@@ -193,14 +193,14 @@ class _Reader:
             if _is_wanted(table, "fix", is_usual=False):
                 self._session(table, name, number)
 
-    def _funds(self, table: Table) -> Iterator[tuple[str, str]]:
+    def _funds(self, table: TomlTable) -> Iterator[tuple[str, str]]:
         for asset in table:
             table.require_declared(asset, asset, self._assets, "assets")
             with table.checking(asset):
                 amount = self._exchange.amount(asset, table.decimal(asset))
             yield asset, amount
 
-    def _limits(self, table: Table) -> dict[str, dict[str, Any]]:
+    def _limits(self, table: TomlTable) -> dict[str, dict[str, Any]]:
         for key in _LIMITS_IN_ONE:
             if key in table:
                 raise table.mistake(key, f"this holds for one instrument; write SYMBOL.{key}")
@@ -218,13 +218,13 @@ class _Reader:
                 )
         return limits
 
-    def _operator(self, table: Table) -> None:
+    def _operator(self, table: TomlTable) -> None:
         table.allow("key")
         with table.checking():
             Identity(AccessRole.TRADER, table.name)
         self._key(table, {"operator": table.name}, is_usual=True)
 
-    def _key(self, owner: Table, whose: dict[str, Any], *, is_usual: bool) -> None:
+    def _key(self, owner: TomlTable, whose: dict[str, Any], *, is_usual: bool) -> None:
         if not _is_wanted(owner, "key", is_usual=is_usual):
             return
         table = owner.options("key")
@@ -246,7 +246,7 @@ class _Reader:
                 raise table.mistake("api_key", f"this is the key of {other.owner} already; `key = true` makes one each")
         self._keys.append(key)
 
-    def _session(self, account: Table, name: str, number: int) -> None:
+    def _session(self, account: TomlTable, name: str, number: int) -> None:
         table = account.options("fix")
         table.allow("sender_comp_id", *(key for key in SESSION_KEYS if key != "account"))
         client = table.text("sender_comp_id", name)
@@ -259,14 +259,14 @@ class _Reader:
             self._sessions[client] = parse_session("", settings | {"account": number})
 
 
-def _is_wanted(table: Table, key: str, *, is_usual: bool) -> bool:
+def _is_wanted(table: TomlTable, key: str, *, is_usual: bool) -> bool:
     value = table.values.get(key, is_usual)
     if not isinstance(value, bool | dict):
         raise table.wrong(key, "is not true, false or a table")
     return value is not False
 
 
-def _public_key(table: Table) -> str:
+def _public_key(table: TomlTable) -> str:
     path = table.file("public_key")
     try:
         return parse_public_key(read_text(path))
@@ -276,7 +276,7 @@ def _public_key(table: Table) -> str:
         raise table.mistake("public_key", str(error)) from None
 
 
-def _rule(table: Table, key: str) -> Any:
+def _rule(table: TomlTable, key: str) -> Any:
     """The argument of ``set_rules`` for a key that is written like the option of ``instrument set``."""
     if key == "phase":
         return phase_of(table.choice(key, get_args(PhaseName)))
@@ -293,7 +293,7 @@ def _rule(table: Table, key: str) -> Any:
     return table.flag(key) if _RULES[key] is bool else table.decimal(key)
 
 
-def _check_together(table: Table, rules: dict[str, Any]) -> None:
+def _check_together(table: TomlTable, rules: dict[str, Any]) -> None:
     """Raise for rules that are valid one by one, but under which nothing trades, or of which one has no effect."""
     for low, high in ("low_price", "high_price"), ("min_quantity", "max_quantity"), ("min_amount", "max_amount"):
         if rules.get(low) and rules.get(high) and Decimal(rules[low]) > Decimal(rules[high]):
@@ -307,7 +307,7 @@ def _check_together(table: Table, rules: dict[str, Any]) -> None:
             raise table.wrong(key, "is charged only with base and quote, or with positions = true")
 
 
-def _up_settings(table: Table, path: Path, assets: Collection[str]) -> UpSettings:
+def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSettings:
     table.allow(*UpSettings.__struct_fields__)
     if (nodes := table.whole("nodes", 1, 3, 3)) == 2:
         raise table.wrong("nodes", "nodes survive no failure; take 1 or 3")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import re
 import tomllib
+import unicodedata
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,7 +23,7 @@ _SECRETS: Final = ("key", "secret", "password")
 _Place: TypeAlias = tuple[str, ...]
 
 
-def read_table(path: Path) -> Table:
+def read_table(path: Path) -> TomlTable:
     """The top of a file; InputError if it cannot be read."""
     try:
         text = read_text(path)
@@ -31,12 +32,19 @@ def read_table(path: Path) -> Table:
     if len(text) > MAX_CHARACTERS:
         raise InputError(f"{path}: has more than {MAX_CHARACTERS:,} characters; `count` makes many accounts of a table")
     try:
-        return Table(path, text, (), tomllib.loads(text))
+        return TomlTable(path, text, (), tomllib.loads(text))
     except (ValueError, RecursionError) as error:
-        raise InputError(f"{path}: not TOML: {error}") from None
+        raise InputError(f"{path}: not TOML: {error}{_foreign_character(text, str(error))}") from None
 
 
-class Table:
+def _foreign_character(text: str, error: str) -> str:
+    """Words on what is at the place of an error, if that only looks like a quote or a space, as from a web page."""
+    found = re.search(r"line (\d+), column (\d+)", error)
+    character = text.split("\n")[int(found[1]) - 1][int(found[2]) - 1 :][:1] if found else ""
+    return "" if character.isascii() else f"; that is {unicodedata.name(character, 'not ASCII')}, so type it again"
+
+
+class TomlTable:
     """The ``values`` at a ``place`` in the ``text`` of a file.  A key without a default is required."""
 
     def __init__(self, path: Path, text: str, place: _Place, values: dict[str, Any]) -> None:
@@ -104,18 +112,20 @@ class Table:
             raise self.wrong(key, f"is not {what}")
         return self.values.get(key, default)
 
-    def table(self, key: str) -> Table:
+    def table(self, key: str) -> TomlTable:
         """The table at a key, or an empty one."""
         place = (*self._place, key)
-        return Table(self._path, self._text, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]"))
+        return TomlTable(
+            self._path, self._text, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]")
+        )
 
-    def options(self, key: str) -> Table:
+    def options(self, key: str) -> TomlTable:
         """The table at a key, or an empty one if ``true`` stands for it."""
         if self.values.get(key) is True:
-            return Table(self._path, self._text, (*self._place, key), {})
+            return TomlTable(self._path, self._text, (*self._place, key), {})
         return self.table(key)
 
-    def tables(self, key: str) -> list[Table]:
+    def tables(self, key: str) -> list[TomlTable]:
         """The tables in the table at a key."""
         section = self.table(key)
         return [section.table(name) for name in section]
