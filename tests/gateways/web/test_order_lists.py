@@ -23,6 +23,7 @@ def told(events):
     return [" ".join(str(event[name]) for name in ("lC" if event["e"] == "listStatus" else "xXcC")) for event in events]
 
 
+@pytest.mark.long
 def test_a_list_is_known_from_its_placement_to_its_end(tmp_path):
     async def use():
         async with funded(tmp_path) as (trader, other, address):

@@ -116,6 +116,9 @@ async def change(trader, other):
         ("POST", "orderList/oco", {**PAIR, "belowClientOrderId": "a"}, None),
         ("DELETE", "order", target, None),
         ("POST", "order", named, None),
+        ("POST", "orderList/oco", {**PAIR, "listClientOrderId": "list"}, None),
+        ("DELETE", "orderList", {"symbol": "ACME", "listClientOrderId": "list"}, None),
+        ("PUT", "order/amend/keepPriority", {**target, "newQty": "2", "newClientOrderId": "b"}, None),
         ("POST", "countdownCancelAll", {"countdownTime": 0}, None),
         ("DELETE", "openOrders", {"symbol": "ACME"}, None),
     ):

@@ -129,17 +129,19 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 
 async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
-    """Cancel all orders of the account in a market.  The answer has one row for both orders of a list."""
+    """Cancel all orders of the account in a market.  The row of a stop order stands for its whole list."""
     symbol = call.parameters.text("symbol")
     answer = await execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
     reports = [report for report in answer.reports if report.order_id]
     if not reports:
         raise ApiError(*UNKNOWN_ORDER, detail=wrong("symbol", symbol, "has no open order of this account"))
-    rows: dict[int, dict[str, Any]] = {}
-    for order, listed in await with_lists(gateway, call, answer, reports):
-        row = answers.canceled(order, listed, call.client_id(f"cancel {order.order_id}"))
-        rows.setdefault(listed.id if listed else order.order_id, row)
-    return [*rows.values()]
+    orders = await with_lists(gateway, call, answer, reports)
+    ended = {order.order_id for order, _ in orders}
+    return [
+        answers.canceled(order, listed, call.client_id(f"cancel {order.order_id}"))
+        for order, listed in orders
+        if not (listed and order.partner and listed.id in ended)
+    ]
 
 
 async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
