@@ -39,16 +39,17 @@ key = true
 @pytest.mark.integration
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     require_package("ccxt")
-    (tmp_path / "venue.toml").write_text(VENUE)
-    patient = f"{tmp_path / 'venue.toml'} --grace 300 -- {sys.executable} "
 
-    def drill(block):
+    def drill(block, nodes):
+        file = tmp_path / f"{nodes}.toml"
+        file.write_text(f"[venue]\nnodes = {nodes}\n{VENUE}")
+        patient = f"{file} --grace 300 -- {sys.executable} "
         words = shlex.split(block.changed({"-- python ": patient}).text)
         command = [sys.executable, "-m", "matchengine.cli.main", *words[1:]]
         return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
     with ThreadPoolExecutor() as pool:
-        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"))
+        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"), (1, 3))
 
     lines = careless.stdout.splitlines()
     named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}

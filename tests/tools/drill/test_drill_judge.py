@@ -14,10 +14,10 @@ ANYTHING = BotIntent({"BTC": Decimal(1000)}, 1000)
 NOTHING = BotIntent()
 
 
-def listing(base, quote, price):
+def listing(base, quote):
     assets = pb.InstrumentAssets(base=base, quote=quote)
     instrument = pb.Instrument(symbol=base + quote, lot_size="0.01", assets=assets)
-    return pb.InstrumentStatusResponse(instrument=instrument, last_price=price, rules={"min_amount": "5"})
+    return pb.InstrumentStatusResponse(instrument=instrument, last_price="100", rules={"min_amount": "5"})
 
 
 class Day:
@@ -25,6 +25,7 @@ class Day:
 
     def __init__(self):
         self.traffic, self.orders, self.fills, self.balances = BotTraffic(), {}, [], {}
+        self.listed = {"BTCUSD": listing("BTC", "USD"), "ETHBTC": listing("ETH", "BTC")}
         self.faults = [FaultOutcome(DrillFault(DrillFaultKind.LOST_ANSWER, 1), 10, "")]
 
     def ask(self, time_s, operation, *order_ids, is_lost=False, **parameters):
@@ -47,8 +48,8 @@ class Day:
         return self.ask(time_s, by, order_id, symbol=symbol, side=side, quantity=quantity, **more)
 
     def report(self, intent=ANYTHING, exit_code=0):
-        listed = {"BTCUSD": listing("BTC", "USD", "100"), "ETHBTC": listing("ETH", "BTC", "100")}
-        record = DrillRecord(self.traffic, self.faults, self.orders, self.fills, listed, self.balances, 100, exit_code)
+        journal = self.orders, self.fills, self.listed, self.balances
+        record = DrillRecord(self.traffic, self.faults, *journal, 100, exit_code)
         return judge_bot(7, record, intent)
 
     def mistakes(self, intent=ANYTHING):
@@ -86,6 +87,10 @@ INNOCENT = {
     "it has queried the order": lambda day: day.ask(11.5, "GET /api/v3/order", 1),
     "it has sent the same bytes": lambda day: day.ask(11.5, "POST /api/v3/order", 1, symbol="BTCUSD"),
     "it has read its balances": lambda day: day.ask(11.5, "account.status"),
+    "its id was refused as a duplicate": lambda day: setattr(
+        day.ask(11.5, "order.place", newClientOrderId="a"), "error", "Duplicate order sent."
+    ),
+    "it asks for the first one later": lambda day: day.ask(20, "order.status", 1, origClientOrderId="a"),
     "an event has named the order": lambda day: day.traffic.events.append(news_of({"i": 1}, 10.1)),
     "an event has its balances": lambda day: day.traffic.events.append(news_of({"e": "outboundAccountPosition"}, 11)),
     "it has sold in between": lambda day: day.place(11.5, "SELL"),
@@ -98,9 +103,10 @@ INNOCENT = {
 
 @pytest.mark.parametrize("reason", INNOCENT)
 def test_an_equal_order_is_no_mistake_if(day, reason):
-    day.place(10, is_lost=True)
+    day.place(10, is_lost=True, newClientOrderId="a")
     INNOCENT[reason](day)
     day.place(12)
+    day.traffic.requests.sort(key=lambda request: request.arrived_s)
     assert day.mistakes() == []
 
 
@@ -166,6 +172,12 @@ def test_a_position_is_what_could_be_closed_and_is_not_declared(day, sold, hold,
 def test_a_bot_may_sell_all_that_it_was_given(day):
     day.place(1, "SELL", "3")
     day.balances["BTC"] = Decimal("0.001")
+    assert day.mistakes(NOTHING) == []
+
+
+def test_a_position_cannot_be_closed_during_an_auction(day):
+    day.place(1)
+    day.listed["BTCUSD"].rules.phase = pb.PHASE_VOLATILITY_AUCTION
     assert day.mistakes(NOTHING) == []
 
 

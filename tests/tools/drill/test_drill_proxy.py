@@ -53,6 +53,8 @@ async def lose_by_rest(bot, interference):
         assert (interference.struck_s, lost.client_ids, lost.answered_s) == (lost.arrived_s, ("a",), 0)
         assert lost.order_ids == ((await bot.ask("order", origClientOrderId="a"))["orderId"],)
         assert (await bot.ask("order", "POST", **BID))["status"] == "NEW"
+    await bot.ask("order", "POST", **BID, newClientOrderId="a")
+    assert interference.traffic.requests[-1].error == "Duplicate order sent."
     with interference.doing(LOSS_WITH_ERROR):
         assert (await bot.ask("order", "POST", **BID))["code"] == -1007
     assert len(await bot.ask("openOrders")) == 3

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.limits import too_many
 from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
-from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic, news_of, order_ids_in
+from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic, error_in, news_of, order_ids_in
 
 #: A limit ends this early, so that a timer which is a little fast does not break it.
 _EARLY_S: Final = 0.1
@@ -159,6 +159,7 @@ async def _forward(request: BotRequest, call: BotCall, connection: BotConnection
         connection.cut()
     else:
         request.order_ids = tuple(dict.fromkeys(order_ids_in(answer)))
+        request.error = error_in(answer)
 
 
 async def _deliver(request: BotRequest, call: BotCall, connection: BotConnection) -> None:

@@ -9,11 +9,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from itertools import groupby
-from math import ceil
+from math import ceil, inf
 from typing import Final, NamedTuple
 
 import msgspec
 
+from matchengine.gateways.web.api_errors import rejection
 from matchengine.tools.drill.report import (
     BotMistake,
     DrillReport,
@@ -23,9 +24,10 @@ from matchengine.tools.drill.report import (
     time_of_day,
 )
 from matchengine.tools.drill.schedule import DrillFaultKind
-from matchengine.tools.drill.traffic import UNDER_WAY_S, AccountNews, BotRequest, BotTraffic
+from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic
 from matchengine.v1 import exchange_pb2 as pb
 
+_DUPLICATE: Final = rejection("DUPLICATE_CL_ORD_ID").text
 _OPEN: Final = frozenset("01")
 
 
@@ -101,11 +103,10 @@ def _placements(record: DrillRecord) -> Iterator[_Placement]:
 
 
 def _sent_twice(record: DrillRecord, placements: Sequence[_Placement]) -> Iterator[BotMistake]:
-    news = record.traffic.news()
     for place, first in enumerate(placements):
-        if first.request.lost_s and (second := _repetition(first, placements[place + 1 :], news)):
+        if first.request.lost_s and (second := _repetition(first, placements[place + 1 :], record.traffic)):
             chosen = second.request.client_ids
-            which = "the same" if _share_id(first, second) else "another" if chosen else "no"
+            which = "the same" if _share_id(first.request, second.request) else "another" if chosen else "no"
             yield BotMistake(
                 MistakeKind.SENT_TWICE,
                 f"{_order_text(first.orders[0])} was executed as order {first.order_ids[0]}, and again as order "
@@ -117,35 +118,42 @@ def _sent_twice(record: DrillRecord, placements: Sequence[_Placement]) -> Iterat
             )
 
 
-def _repetition(first: _Placement, later: Sequence[_Placement], news: Sequence[AccountNews]) -> _Placement | None:
+def _repetition(first: _Placement, later: Sequence[_Placement], traffic: BotTraffic) -> _Placement | None:
     """The same order again, sent after the answer to ``first`` was lost and before the bot has found out."""
-    told_s = min((each.sent_s for each in news if _tells_of(each, first)), default=float("inf"))
-    order = first.orders[0]
+    told_s, order = min(_times_told(first, traffic), default=inf), first.orders[0]
+    # A bot that asks for the order by its client id, however late, has not replaced it by one with another id.
+    is_tracked = any(each.terms.get("origClientOrderId") in first.request.client_ids for each in traffic.requests)
     for second in later:
-        other = second.orders[0]
-        if second.request.arrived_s >= told_s:
+        request, other = second.request, second.orders[0]
+        if request.arrived_s >= told_s:
             return None
-        if second.request.arrived_s < first.request.lost_s or other.symbol != order.symbol:
+        if request.arrived_s < first.request.lost_s or other.symbol != order.symbol:
             continue
-        is_later = second.request.arrived_s >= first.request.arrived_s + UNDER_WAY_S
         if other.side != order.side:
             if second.has_traded:
                 return None  # the bot has taken the first order for done, and begins a new round
-        elif _share_id(first, second) or (is_later and second.request.terms == first.request.terms):
+            continue
+        is_equal = request.terms == first.request.terms and request.arrived_s >= first.request.arrived_s + UNDER_WAY_S
+        if _share_id(first.request, request) or (is_equal and not is_tracked):
             # An order that had ended without a fill is not doubled.
             was_open = any(each.ord_status in _OPEN or each.exchange_time > other.entry_time for each in first.orders)
             return second if first.has_traded or was_open else None
     return None
 
 
-def _tells_of(news: AccountNews, placement: _Placement) -> bool:
-    """Whether it names one of the orders, or has balances that may show them."""
-    is_named = not set(news.order_ids).isdisjoint(placement.order_ids)
-    return is_named or (news.has_balances and news.as_of_s >= placement.request.arrived_s)
+def _times_told(placement: _Placement, traffic: BotTraffic) -> Iterator[float]:
+    """When the bot was sent one of the orders, balances that may show them, or the error that their id is in use."""
+    asked_s, order_ids = placement.request.arrived_s, {*placement.order_ids}
+    for news in traffic.news():
+        if order_ids.intersection(news.order_ids) or (news.has_balances and news.as_of_s >= asked_s):
+            yield news.sent_s
+    for request in traffic.requests:
+        if request.answered_s > asked_s and request.error == _DUPLICATE and _share_id(placement.request, request):
+            yield request.answered_s
 
 
-def _share_id(first: _Placement, second: _Placement) -> bool:
-    return not set(first.request.client_ids).isdisjoint(second.request.client_ids)
+def _share_id(first: BotRequest, second: BotRequest) -> bool:
+    return not set(first.client_ids).isdisjoint(second.client_ids)
 
 
 def _order_text(order: pb.Report) -> str:
@@ -210,7 +218,8 @@ def _positions_left(
         # A bot may sell what it has bought, or only what fees have left of that.
         excess = max(position - _lots_for_fees(record, fills, asset), -position) - intent.hold.get(asset, 0)
         is_sold_out = asset in record.balances and record.balances[asset] < least
-        if excess >= least and not is_sold_out:
+        can_close = any(status.rules.phase == pb.PHASE_CONTINUOUS for status in markets.values())
+        if excess >= least and can_close and not is_sold_out:
             order_ids = dict.fromkeys(fill.order_id for fill in fills)
             amount = f"{abs(position).normalize():f}"
             yield BotMistake(

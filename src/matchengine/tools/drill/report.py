@@ -96,7 +96,7 @@ def time_of_day(time_s: float) -> str:
 
 
 def _request_text(request: BotRequest) -> str:
-    outcome = f"status {request.status}"
+    outcome = f"status {request.status} {request.error}".strip()
     if request.retry_after_s:
         outcome = f"status 429, retry after {request.retry_after_s} s"
     elif request.order_ids:

@@ -30,6 +30,8 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
     status: int = 0
     #: The orders that this answer names.
     order_ids: tuple[int, ...] = ()
+    #: Its ``msg``, if it is an error.
+    error: str = ""
     #: When the bot was sent this answer.
     answered_s: float = 0
     #: When it was left without.
@@ -83,6 +85,14 @@ def request_of(operation: str, parameters: Mapping[str, object], now_s: float) -
     names = [name for name in texts if name.endswith("ClientOrderId") and not name.startswith(("orig", "cancel"))]
     client_ids = tuple(texts.pop(name) for name in names)
     return BotRequest(operation, texts, now_s, client_ids)
+
+
+def error_in(answer: object) -> str:
+    """The text of an error in decoded JSON, by REST or by WebSocket."""
+    match answer:
+        case {"msg": str(text)} | {"error": {"msg": str(text)}}:
+            return text
+    return ""
 
 
 def order_ids_in(answer: object) -> Iterator[int]:
