@@ -188,7 +188,7 @@ class _Relay:
         self._is_api = socket.url.path.startswith(_API_PATH)
         #: A bot's ids need not be unique, so requests go to the gateway with ids of the proxy's.
         self._ids = (f"drill-{number}" for number in count())
-        self._waiting: dict[str, asyncio.Future[dict[str, Any]]] = {}
+        self._waiting: dict[str, asyncio.Future[Any]] = {}
         #: All that is no answer, in order; None when the gateway has closed.
         self._events: asyncio.Queue[str | None] = asyncio.Queue()
 
@@ -215,7 +215,7 @@ class _Relay:
                 text = message.get("text") or message.get("bytes") or ""
                 match _decoded(text) if self._is_api else None:
                     case {"method": str(method), **rest} if not method.startswith(_UNTOUCHED):
-                        parameters = rest["params"] if isinstance(rest.get("params"), dict) else {}
+                        parameters = sent if isinstance(sent := rest.get("params"), dict) else {}
                         request, call = request_of(method, parameters, time.time()), _SocketCall(self, text)
                         calls.create_task(self._interference.serve(request, call, self._connection))
                     case _:
@@ -226,7 +226,7 @@ class _Relay:
         with contextlib.suppress(ConnectionClosed):
             async for text in self._upstream:
                 match _decoded(text) if self._is_api else None:
-                    case {"id": str(name)} as answer if name in self._waiting:
+                    case {"id": str(name), **answer} if name in self._waiting:
                         self._waiting.pop(name).set_result(answer)
                     case _:
                         self._events.put_nowait(str(text))
@@ -242,10 +242,10 @@ class _Relay:
             await self.tell(text)
         self._connection.cut()
 
-    async def ask(self, request: Mapping[str, object]) -> dict[str, Any]:
-        """The gateway's answer."""
+    async def ask(self, request: Mapping[str, object]) -> Any:
+        """The gateway's answer, without an id."""
         name = next(self._ids)
-        answer = self._waiting[name] = asyncio.get_running_loop().create_future()
+        answer = self._waiting[name] = asyncio.Future[Any]()
         try:
             await self._upstream.send(msgspec.json.encode({**request, "id": name}), text=True)
         except ConnectionClosed as error:
@@ -273,7 +273,7 @@ class _SocketCall:
         return self._answer["status"], self._answer
 
     async def deliver(self) -> None:
-        await self._relay.tell(msgspec.json.encode({**self._answer, "id": self._request.get("id")}).decode())
+        await self._relay.tell(msgspec.json.encode({"id": self._request.get("id"), **self._answer}).decode())
 
     async def refuse(self, error: ApiError, retry_after_s: int = 0) -> None:  # noqa: ARG002 - the error has that time
         self._answer = {"status": error.status, "error": error.body()}
